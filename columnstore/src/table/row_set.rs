@@ -2,7 +2,7 @@
 //!
 //! The addresses of a segment are consecutive and aligned, so a set splits into one bitmap per segment without visiting its rows.
 
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
 use roaring::{RoaringBitmap, RoaringTreemap};
@@ -59,6 +59,25 @@ impl RowSet {
     /// Adds the rows of another set.
     pub fn add(&mut self, other: &RowSet) {
         self.0 |= &other.0;
+    }
+
+    /// The rows that are not in another set.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn without(&self, other: &RowSet) -> RowSet {
+        RowSet(&self.0 - &other.0)
+    }
+
+    /// The fewest ranges that contain these rows and none of a disjoint set.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn ranges_between(&self, others: &RowSet) -> Vec<RangeInclusive<u64>> {
+        let (mut ranges, mut covered) = (vec![], 0);
+        while let Some(first) = self.0.select(covered) {
+            covered = others.0.select(others.0.rank(first)).map_or(self.len(), |next| self.0.rank(next));
+            ranges.extend(self.0.select(covered - 1).map(|last| first..=last));
+        }
+        ranges
     }
 
     /// Stores ranges of rows in their smallest form.

@@ -307,6 +307,10 @@ impl Transaction for ClusterTransaction {
         Arc::clone(standby).open_all(&self.participants.pool).map_err(Error::from)
     }
 
+    fn address_epoch(&self) -> u64 {
+        self.placement_hash()
+    }
+
     fn table(&self, name: &str) -> Option<Arc<TableDef>> {
         self.def(name).ok()
     }

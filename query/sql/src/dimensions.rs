@@ -16,7 +16,9 @@ impl Statement {
             Statement::CreateTable(table) | Statement::CreateTableAs { table, .. } => {
                 table.columns.iter_mut().for_each(|column| remove_sizes(column.ty, &mut column.sql_type));
             }
-            Statement::Alter(alter) => std::iter::once(&mut alter.change).chain(&mut alter.more).for_each(of_change),
+            Statement::Alter(alter) | Statement::AlterKeys(alter, _) => {
+                std::iter::once(&mut alter.change).chain(&mut alter.more).for_each(of_change);
+            }
             _ => {}
         }
     }

@@ -20,7 +20,9 @@ impl Statement {
                     definition.native_types = true;
                 }
             }
-            Statement::Alter(alter) => std::iter::once(&mut alter.change).chain(&mut alter.more).for_each(mark_change),
+            Statement::Alter(alter) | Statement::AlterKeys(alter, _) => {
+                std::iter::once(&mut alter.change).chain(&mut alter.more).for_each(mark_change);
+            }
             _ => {}
         }
     }

@@ -19,7 +19,7 @@ mod ttl;
 use stoa_admin::{AdminCommand, Effect};
 
 pub use access::Access;
-pub use change::{Alter, AlterTable, Delete, Insert, Merge, NewKey, OnDuplicate, Optimize, Update};
+pub use change::{Alter, AlterTable, Delete, Insert, Merge, NewKey, OnDuplicate, Optimize, StorageKeys, Update};
 pub use copy::{Copy, CopyFrom, FileOptions, FileTable};
 pub use create::{BitmapIndex, Check, ColumnDef, Computed, CreateSequence, CreateTable, Ignored, Like};
 pub use declare::Declare;
@@ -226,6 +226,9 @@ pub enum Statement {
         /// Whether the ID of a statement ends its session too.
         connection: bool,
     },
+    /// `ALTER TABLE` with a SORT KEY or SHARD KEY clause.
+    #[doc(hidden)]
+    AlterKeys(Alter, Box<StorageKeys>),
 }
 
 /// What is done with a savepoint of a transaction, which has a name.
@@ -292,7 +295,7 @@ impl Statement {
             | Statement::Show(Show { table: Some(table), .. })
             | Statement::DropIndex { table: Some(table), .. }
             | Statement::ShowMergeStatus { table: Some(table) } => vec![table],
-            Statement::Alter(Alter { table, change, more, .. }) => {
+            Statement::Alter(Alter { table, change, more, .. }) | Statement::AlterKeys(Alter { table, change, more, .. }, _) => {
                 let renamed = std::iter::once(change).chain(more).filter_map(|change| match change {
                     AlterTable::RenameTable(to) => Some(to),
                     _ => None,
@@ -337,7 +340,8 @@ impl Statement {
             | Statement::CreateSequence(_)
             | Statement::DropSequence { .. }
             | Statement::Truncate { .. }
-            | Statement::Alter(_) => true,
+            | Statement::Alter(_)
+            | Statement::AlterKeys(..) => true,
             Statement::Admin(command) => command.effect() == Effect::Catalog,
             Statement::Recycle(statement) => !matches!(statement, Recycle::Show(_)),
             Statement::Pipeline(statement) => statement.changes_catalog(),

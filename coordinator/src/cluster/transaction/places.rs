@@ -1,6 +1,7 @@
 //! Maps tables, rows and row addresses to the partitions or copies that hold them.
 
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use arrow::array::RecordBatch;
 use stoa_columnstore::{TableDef, partition_of_address};
@@ -20,6 +21,13 @@ impl ClusterTransaction {
             return self.copies();
         }
         (0..self.database().masters.len() as u32).map(|ordinal| self.master(ordinal)).collect()
+    }
+
+    /// Identifies the copies that queries read. Terms count because a new master may reuse the addresses of commits that were lost.
+    pub(super) fn placement_hash(&self) -> u64 {
+        let (seen, catalog) = (self.database(), self.shared.admin.catalog());
+        let terms = catalog.database(&seen.name).ok().map(|now| Vec::from_iter(now.partitions.iter().map(|own| own.term)));
+        BuildHasherDefault::<DefaultHasher>::default().hash_one((&seen.name, &seen.masters, seen.home().ok(), terms))
     }
 
     pub(super) fn master(&self, ordinal: u32) -> Result<Place> {

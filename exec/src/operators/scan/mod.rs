@@ -4,6 +4,7 @@
 //! cheap and selective ones first, in an order that follows what was measured so far. What no column can decide alone is evaluated on
 //! the decoded columns of the rows that are left. Output columns are read for those rows only.
 
+mod addresses;
 mod compound;
 mod cutting;
 mod describe;
@@ -242,7 +243,11 @@ impl ScanInput<'_> {
                 Some((key, hash)) => table.scan_units_of_key(partition, key, hash, &mut skipped),
                 None => table.scan_units(partition),
             };
-            segments.extend(units.into_iter().map(|scanned| SegmentSource { scanned, subset: None, prepared: Visit::default() }));
+            segments.extend(units.into_iter().filter_map(|unit| addresses::narrowed(scan, unit)).map(|scanned| SegmentSource {
+                scanned,
+                subset: None,
+                prepared: Visit::default(),
+            }));
         }
         (segments, pruned)
     }

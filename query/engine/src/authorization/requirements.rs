@@ -43,7 +43,7 @@ impl Requirements<'_> {
             Statement::Delete(delete) => self.account.check_table(Privilege::Delete, &delete.table),
             Statement::Merge(merge) => self.check_merge(merge),
             Statement::Truncate { table } => self.account.check_table(Privilege::Drop, table),
-            Statement::Alter(alter) => {
+            Statement::Alter(alter) | Statement::AlterKeys(alter, _) => {
                 self.account.check_table(Privilege::Alter, &alter.table)?;
                 std::iter::once(&alter.change).chain(&alter.more).try_for_each(|change| self.check_alter(&alter.table, change))
             }

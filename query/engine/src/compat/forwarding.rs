@@ -38,7 +38,7 @@ impl Ddl<'_> {
         }
         let may_evaluate = match statement {
             Statement::CreateTableAs { .. } => has_calls || self.names_view(text),
-            Statement::Alter(alter) => {
+            Statement::Alter(alter) | Statement::AlterKeys(alter, _) => {
                 has_calls || self.writes.store().table(&alter.table).is_some_and(|def| stores_session_function(&def))
             }
             _ => false,
@@ -140,7 +140,11 @@ impl Ddl<'_> {
         let computes = reads_zone
             || matches!(
                 statement,
-                Statement::CreateTableAs { .. } | Statement::Alter(_) | Statement::Pipeline(_) | Statement::MaterializedView(_)
+                Statement::CreateTableAs { .. }
+                    | Statement::Alter(_)
+                    | Statement::AlterKeys(..)
+                    | Statement::Pipeline(_)
+                    | Statement::MaterializedView(_)
             );
         if !computes {
             settings.clear();

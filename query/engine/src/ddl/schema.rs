@@ -37,6 +37,8 @@ struct Staged {
     hidden: String,
     name: String,
     replaces: Option<TableVersion>,
+    /// Its final definition, if that differs from the staged one.
+    def: Option<TableDef>,
 }
 
 /// The definition of a new table until its commit, under a name that no other table has.
@@ -89,6 +91,21 @@ impl<'s> SchemaTransaction<'s> {
         let locked = existing(self.store, &def.name)?;
         // Another leader may have taken over and unlocked it.
         if locked.is_locked() { Ok(locked) } else { Err(stoa_columnstore::Error::Altered(def.name.clone()).into()) }
+    }
+
+    /// Lets writers continue before the commit. Returns the unlocked version.
+    pub fn unlock(&mut self, locked: &TableDef) -> Result<Arc<TableDef>> {
+        let def = locked.clone().with_state(TableState::Live);
+        self.store.commit_schema(vec![SchemaChange::Alter { table: locked.table_version(), def }])?;
+        self.barrier.iter_mut().for_each(Barrier::lift);
+        existing(self.store, &locked.name)
+    }
+
+    /// Makes the commit publish a staged table with a later definition, in place of this version of a table.
+    pub fn publish_as(&mut self, def: TableDef, replaces: &TableDef) {
+        if let Some(staged) = self.staged.iter_mut().find(|staged| same_name(&staged.hidden, &def.name)) {
+            (staged.def, staged.replaces) = (Some(def), Some(replaces.table_version()));
+        }
     }
 
     /// Gives a table a new definition at the commit.
@@ -186,7 +203,7 @@ impl<'s> SchemaTransaction<'s> {
     fn hide(&mut self, def: TableDef, replaces: Option<TableVersion>) -> Result<TableDef> {
         let (name, staged) = (def.name.clone(), staged_definition(def));
         self.guards.push(DdlGuard::acquire(self.store, &[&staged.name], &CancelToken::default())?);
-        self.staged.push(Staged { hidden: staged.name.clone(), name, replaces });
+        self.staged.push(Staged { hidden: staged.name.clone(), name, replaces, def: None });
         Ok(staged)
     }
 
@@ -200,9 +217,10 @@ impl<'s> SchemaTransaction<'s> {
         let published =
             |name: &str| self.staged.iter().find(|staged| staged.hidden == name).map_or(name, |staged| &staged.name).to_owned();
         let mut changes = std::mem::take(&mut self.changes);
-        for Staged { hidden, replaces, .. } in &self.staged {
+        for Staged { hidden, replaces, def, .. } in &self.staged {
             let staged = self.store.table(hidden).ok_or_else(|| stoa_columnstore::Error::Altered(hidden.clone()))?;
-            let (def, staged) = (renamed(&staged, &published).with_state(TableState::Live), staged.table_version());
+            let (def, staged) =
+                (renamed(def.as_ref().unwrap_or(&staged), &published).with_state(TableState::Live), staged.table_version());
             changes.push(match replaces.clone() {
                 Some(table) => SchemaChange::Replace { table, staged, def },
                 None => SchemaChange::Alter { table: staged, def },

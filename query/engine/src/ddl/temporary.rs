@@ -212,7 +212,7 @@ impl Resolver<'_> {
                 Ok(())
             }
             Statement::RenameTables(pairs) => pairs.iter_mut().try_for_each(|(from, to)| self.rename(from, Some(to))),
-            Statement::Truncate { .. } | Statement::Alter(_) => {
+            Statement::Truncate { .. } | Statement::Alter(_) | Statement::AlterKeys(..) => {
                 let mut names = statement.names_mut().into_iter();
                 names.next().map_or(Ok(()), |table| self.rename(table, names.next_back()))
             }

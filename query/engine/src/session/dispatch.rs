@@ -236,7 +236,8 @@ impl Dispatcher {
             Statement::Optimize { table, how } => done(optimize::run(self.queries(), table, *how, cancel)?),
             Statement::CheckTable { tables } => check_table::run(self.queries(), tables, cancel),
             Statement::ShowMergeStatus { table } => describe::show_merge_status(self.queries(), table.as_deref()),
-            Statement::Alter(alter) => done(alter::alter_table(self.writes(), alter, cancel)?),
+            Statement::Alter(alter) => done(alter::alter_table(self.writes(), alter, &Default::default(), cancel)?),
+            Statement::AlterKeys(alter, keys) => done(alter::alter_table(self.writes(), alter, keys, cancel)?),
             Statement::SetTimeZone { zone } => {
                 self.cx().variables.set_time_zone(zone).and_then(|()| done(format!("time zone is {zone}")))
             }

@@ -137,6 +137,12 @@ pub trait Transaction: Send {
     /// The definition of a table as the transaction sees it.
     fn table(&self, name: &str) -> Option<Arc<TableDef>>;
 
+    /// Within one epoch, an address names the same row in all transactions. A split or a change of masters begins another.
+    #[doc(hidden)]
+    fn address_epoch(&self) -> u64 {
+        0
+    }
+
     /// The revision of that definition.
     #[doc(hidden)]
     fn revision(&self, name: &str) -> Option<u64> {

@@ -33,7 +33,7 @@ pub(crate) fn between(
         | Statement::MaterializedView(stoa_sql::MaterializedViewStatement::Create { or_replace, .. }) => *or_replace,
         Statement::CreateSequence(_) => false,
         Statement::Pipeline(statement) => !matches!(**statement, stoa_sql::PipelineStatement::Create { or_replace: false, .. }),
-        Statement::Alter(alter) => !std::iter::once(&alter.change).chain(&alter.more).all(adds),
+        Statement::Alter(alter) | Statement::AlterKeys(alter, _) => !std::iter::once(&alter.change).chain(&alter.more).all(adds),
         _ => true,
     };
     if removes && !transactions.ddl_commits() {

@@ -40,6 +40,7 @@ impl Workload {
                 | Statement::Copy(_)
                 | Statement::CreateTableAs { .. }
                 | Statement::Alter(_)
+                | Statement::AlterKeys(..)
                 | Statement::Optimize { .. }
                 | Statement::CheckTable { .. },
                 _,

@@ -16,7 +16,7 @@ pub(crate) fn check_same(transaction: &dyn Transaction, def: &TableDef) -> Resul
 }
 
 /// Rows with all columns of a table.
-pub(super) fn table_batch(def: &TableDef, columns: Vec<ArrayRef>) -> Result<RecordBatch> {
+pub(crate) fn table_batch(def: &TableDef, columns: Vec<ArrayRef>) -> Result<RecordBatch> {
     let columns = def.columns.iter().zip(columns).map(|(column, values)| (&column.name, values, true));
     Ok(RecordBatch::try_from_iter_with_nullable(columns).map_err(stoa_exec::Error::from)?)
 }

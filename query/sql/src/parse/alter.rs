@@ -2,6 +2,7 @@
 
 use super::cursor::{Cursor, is_word};
 use super::{alter_columns, alter_options, collations, computed, create_table, keys, session};
+use crate::statement::StorageKeys;
 use crate::token::Lines;
 use crate::{Alter, AlterTable, ColumnDef, Declare, NewKey, SqlError, Statement};
 use sqlparser::tokenizer::Token;
@@ -23,9 +24,10 @@ pub(super) fn alter(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Stateme
     if cursor.take_two("OWNER", "TO") {
         return Ok(session::done("table ownership is not supported: use GRANT"));
     }
-    let mut changes = vec![change(&mut cursor, lines)?];
+    let mut keys = StorageKeys::default();
+    let mut changes = vec![change(&mut cursor, lines, &mut keys)?];
     while has_next_clause(&mut cursor) {
-        changes.push(change(&mut cursor, lines)?);
+        changes.push(change(&mut cursor, lines, &mut keys)?);
     }
     cursor.expect_end()?;
     // Keys apply to the final columns, and foreign keys may use the new keys.
@@ -36,7 +38,8 @@ pub(super) fn alter(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Stateme
         AlterTable::DropIndex(_) if lines.dialect.is_mysql() => -1,
         _ => 0,
     });
-    Ok(Statement::Alter(Alter { table, if_exists, change: changes.remove(0), more: changes }))
+    let alter = Alter { table, if_exists, change: changes.remove(0), more: changes };
+    Ok(if keys == StorageKeys::default() { Statement::Alter(alter) } else { Statement::AlterKeys(alter, Box::new(keys)) })
 }
 
 /// Takes the comma before a clause. Table options need none.
@@ -56,7 +59,10 @@ fn sequence(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
     Err(cursor.error("expected OWNED BY: use setval('s', 42) to change the value of a sequence"))
 }
 
-fn change(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<AlterTable, SqlError> {
+fn change(cursor: &mut Cursor<'_>, lines: &Lines<'_>, storage: &mut StorageKeys) -> Result<AlterTable, SqlError> {
+    if let Some(change) = super::storage_keys::alter_clause(cursor, storage)? {
+        return Ok(change);
+    }
     if let Some(change) = keys::alter_clause(cursor, lines)? {
         return Ok(change);
     }
@@ -111,7 +117,7 @@ pub(super) fn rename_targets<'t>(mut cursor: Cursor<'t>, lines: &Lines<'_>) -> R
     let mut targets = vec![];
     loop {
         let mut start = cursor.clone();
-        if matches!(change(&mut cursor, lines)?, AlterTable::RenameTable(_)) {
+        if matches!(change(&mut cursor, lines, &mut StorageKeys::default())?, AlterTable::RenameTable(_)) {
             start.next();
             let _ = start.take("TO") || start.take("AS");
             targets.push(start);

@@ -31,7 +31,7 @@ pub(super) fn add(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<AlterTab
 
 fn added_column(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<AlterTable, SqlError> {
     if let Some(key) = ["SHARD", "SORT"].into_iter().find(|key| create_table::starts_key(cursor, key)) {
-        return Err(cursor.error(&format!("ALTER TABLE cannot add a {key} KEY")));
+        return Err(cursor.error(&format!("{key} KEY must be a separate clause of ALTER TABLE")));
     }
     let name = cursor.declared_name(lines.dialect)?;
     let (mut column, mut further) = declaration(cursor, name, lines)?;
@@ -71,7 +71,7 @@ fn declaration(cursor: &mut Cursor<'_>, name: String, lines: &Lines<'_>) -> Resu
     let (mut table, place) = (CreateTable::default(), cursor.place());
     while create_table::option(cursor, &mut column, &mut table, lines)? {}
     if !table.shard_key.is_empty() || !table.sort_key.is_empty() {
-        return Err(SqlError::at("ALTER TABLE cannot add a SHARD KEY or SORT KEY", place));
+        return Err(SqlError::at("SHARD KEY and SORT KEY must be separate clauses of ALTER TABLE", place));
     }
     column.nullable &= table.primary_key.is_empty();
     let mut further = constraints(table);

@@ -6,8 +6,10 @@ use stoa_error::Cause;
 use super::create_table::{set_once, starts_key};
 use super::cursor::{Cursor, is_word};
 use super::ignored;
+use crate::statement::StorageKeys;
 use crate::{AlterTable, CreateTable, SqlError};
 
+const NO_DESC: &str = "DESC in a SORT KEY is ignored: rows are stored in ascending order";
 const NO_VECTOR_INDEX: &str = "VECTOR INDEX is ignored: searches are exact and scan the table";
 
 /// Takes such a clause of CREATE TABLE, if it is next. `clustered_key` is for [`resolve_clustered`].
@@ -39,8 +41,7 @@ pub(super) fn clause(
         cursor.expect_token(&Token::RParen)?;
     }
     if sorts && descending {
-        let what = "DESC in a SORT KEY is ignored: rows are stored in ascending order";
-        ignored::note(table, what.to_owned(), unsupported(cursor, what), false);
+        ignored::note(table, NO_DESC.to_owned(), unsupported(cursor, NO_DESC), false);
     }
     if shards {
         set_once(&mut table.shard_key, columns.clone(), "SHARD KEY", cursor)?;
@@ -51,6 +52,23 @@ pub(super) fn clause(
         set_once(&mut table.sort_key, columns, "SORT KEY", cursor)?;
     }
     Ok(true)
+}
+
+/// Takes `[ADD | MODIFY] {SORT | SHARD} KEY (...)` of ALTER TABLE into `keys`, if it is next. The result has its warning, if any.
+pub(super) fn alter_clause(cursor: &mut Cursor<'_>, keys: &mut StorageKeys) -> Result<Option<AlterTable>, SqlError> {
+    let mut ahead = cursor.clone();
+    let _ = ahead.take("ADD") || ahead.take("MODIFY");
+    let sorts = starts_key(&ahead, "SORT");
+    if !sorts && !starts_key(&ahead, "SHARD") {
+        return Ok(None);
+    }
+    let (name, target) = if sorts { ("SORT KEY", &mut keys.sort) } else { ("SHARD KEY", &mut keys.shard) };
+    let (columns, descending) = key(&mut ahead)?;
+    if target.replace(columns).is_some() {
+        return Err(SqlError::at(format!("{name} is specified more than once"), cursor.place()));
+    }
+    *cursor = ahead;
+    Ok(Some(if sorts && descending { AlterTable::Notice(NO_DESC.to_owned()) } else { AlterTable::Compound(vec![]) }))
 }
 
 /// Makes a CLUSTERED COLUMNSTORE key the default sort key, up to its first column that cannot be sorted.

@@ -56,6 +56,7 @@ impl Statement {
             | Statement::DropSequence { .. }
             | Statement::Truncate { .. }
             | Statement::Alter(_)
+            | Statement::AlterKeys(..)
             | Statement::DropIndex { .. }
             | Statement::RenameTables(_)
             | Statement::DropTemporaryTable { .. }

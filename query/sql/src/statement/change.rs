@@ -167,6 +167,15 @@ impl Alter {
     }
 }
 
+/// The keys that ALTER TABLE replaces. An empty list removes a key.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct StorageKeys {
+    /// `SORT KEY (column, ...)`.
+    pub sort: Option<Vec<String>>,
+    /// `SHARD KEY (column, ...)`.
+    pub shard: Option<Vec<String>>,
+}
+
 /// A change of a table's definition.
 #[derive(Clone, Debug, PartialEq)]
 pub enum AlterTable {

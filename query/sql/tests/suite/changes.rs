@@ -387,7 +387,7 @@ fn wrong_alter_table_reports_the_position() {
         ("ALTER VIEW v", "expected AS, found the end of the statement at line 1, column 13"),
         ("ALTER INDEX i", "expected TABLE, found INDEX at line 1, column 7"),
         ("ALTER TABLE t ADD c INT DEFAULT b", "column 'b' does not exist at line 1, column 33"),
-        ("ALTER TABLE t ADD SHARD KEY (a)", "ALTER TABLE cannot add a SHARD KEY, found SHARD at line 1, column 19"),
+        ("ALTER TABLE t SORT KEY (a), SORT KEY (b)", "SORT KEY is specified more than once at line 1, column 29"),
     ] {
         assert_eq!(parse(sql).unwrap_err().to_string(), message, "{sql}");
     }

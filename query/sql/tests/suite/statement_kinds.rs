@@ -29,7 +29,7 @@ kinds! {
     DropTable: Statement::DropTable { .. } | Statement::DropTableCascade { .. },
     DropTemporaryTable: Statement::DropTemporaryTable { .. },
     RenameTables: Statement::RenameTables { .. },
-    Alter: Statement::Alter { .. },
+    Alter: Statement::Alter { .. } | Statement::AlterKeys { .. },
     DropIndex: Statement::DropIndex { .. },
     Truncate: Statement::Truncate { .. },
     Optimize: Statement::Optimize { .. },

@@ -4,8 +4,8 @@ use stoa_columnstore::{Computed, TableDef, TableState};
 use stoa_exec::CancelToken;
 use stoa_sql::{AlterTable, RowQuery, RowValue};
 
+use super::apply::prepare_locked;
 use super::draft::Draft;
-use super::prepare;
 use super::scan::Scan;
 use crate::ddl::schema::SchemaTransaction;
 use crate::writes::Writes;
@@ -35,6 +35,6 @@ pub(crate) fn reset_auto_increment(writes: &Writes, name: &str, cancel: &CancelT
     }
     let draft = Draft::of(writes, &table, &[&AlterTable::RestartAutoIncrement(1)])?;
     let table = &transaction.lock(&table, TableState::Locked)?;
-    prepare(&mut transaction, &Scan { writes, table, cancel }, draft)?;
+    prepare_locked(&mut transaction, &Scan { writes, table, cancel }, draft)?;
     transaction.commit()
 }

@@ -1,19 +1,26 @@
 //! ALTER TABLE and RENAME TABLE.
 //!
-//! The clauses are applied to a draft of the definition in memory. If existing rows have to be validated or rewritten, the table is locked
-//! against writes and scanned. One commit then publishes the result.
+//! The clauses are applied to a draft of the definition in memory. If existing rows have to be validated or rewritten, that happens in
+//! [`rounds`] beside writers. One commit then publishes the result.
 
+mod addresses;
+mod apply;
 pub(super) mod counter;
 mod draft;
 mod keys;
+mod rebuild;
+mod rounds;
 pub(super) mod scan;
+mod storage_keys;
+mod validation;
 
 use std::sync::Arc;
 
-use stoa_columnstore::{Computed, TableDef, TableState};
+use stoa_columnstore::{TableDef, TableState};
 use stoa_exec::CancelToken;
 use stoa_plan::names::{TableName, qualified};
-use stoa_sql::{Alter, AlterTable, AlterTtl, CreateSequence};
+use stoa_sql::internal::StorageKeys;
+use stoa_sql::{Alter, AlterTable, AlterTtl};
 
 use self::draft::Draft;
 use self::scan::Scan;
@@ -28,7 +35,7 @@ use crate::statements::expressions::zones::Expression;
 use crate::writes::Writes;
 use crate::{Error, Result};
 
-pub(crate) fn alter_table(writes: &Writes, alter: &Alter, cancel: &CancelToken) -> Result<String> {
+pub(crate) fn alter_table(writes: &Writes, alter: &Alter, keys: &StorageKeys, cancel: &CancelToken) -> Result<String> {
     let clauses: Vec<&AlterTable> = std::iter::once(&alter.change).chain(&alter.more).collect();
     let renamed = clauses.iter().rev().find_map(|clause| if let AlterTable::RenameTable(to) = clause { Some(to) } else { None });
     if let Some(to) = renamed.filter(|_| alter.more.is_empty() && writes.store().view(&alter.table).is_some()) {
@@ -42,7 +49,7 @@ pub(crate) fn alter_table(writes: &Writes, alter: &Alter, cancel: &CancelToken) 
         return Ok(notice);
     }
     let table = Operation::Alter.target(writes.store(), &alter.table)?;
-    let mut draft = Draft::of(writes, &table, &clauses)?;
+    let mut draft = storage_keys::draft(writes, &table, &clauses, keys)?;
     draft.def = super::collations::supported_in_expressions(writes.cx(), with_zones(writes, &table, &draft)?);
     let mut messages = declarations::finish(writes.queries(), &mut draft.def, draft.notices.clone())?;
     if let Some(name) = renamed {
@@ -71,17 +78,8 @@ pub(crate) fn alter_table(writes: &Writes, alter: &Alter, cancel: &CancelToken) 
         let reindexed = draft.def.indexes() != table.indexes();
         Ddl { writes }.check_primary_key(&draft.def)?;
         expressions::check(writes.queries(), &draft.def)?;
-        if draft.reads_rows() {
-            // Errors show values of rows.
-            writes.store().deployment().check_read(&table.name)?;
-        }
-        let table = if draft.reads_rows() {
-            transaction.check_dependents(&table, &draft.def)?;
-            transaction.lock(&table, TableState::Locked)?
-        } else {
-            table
-        };
-        prepare(&mut transaction, &Scan { writes, table: &table, cancel }, draft)?;
+        apply::prepare(&mut transaction, &Scan { writes, table: &table, cancel }, draft)?;
+        cancel.check()?;
         transaction.commit()?;
         if reindexed {
             messages.extend(indexes::wait_for_files(writes.queries(), renamed.unwrap_or(&table.name), cancel));
@@ -103,38 +101,6 @@ fn with_zones(writes: &Writes, old: &TableDef, draft: &Draft<'_>) -> Result<Tabl
         };
         before.is_some_and(Expression::follows_session)
     })
-}
-
-/// Validates or rewrites the rows, and adds the changes to the transaction.
-fn prepare(transaction: &mut SchemaTransaction<'_>, scan: &Scan<'_>, mut draft: Draft<'_>) -> Result<()> {
-    for sequence in &draft.dropped_sequences {
-        if !kinds::sequences_of(&draft.def).any(|used| same_name(used, sequence)) {
-            transaction.drop_owned_sequence(scan.table, sequence)?;
-        }
-    }
-    for (ordinal, column) in draft.columns.iter().enumerate() {
-        let (Some(options), Some(&Computed::Numbered { zero, .. })) = (&column.sequence, draft.def.computed(ordinal)) else {
-            continue;
-        };
-        let largest = if column.computed { None } else { scan.largest(&draft.query, &column.value)? };
-        let start = largest.map(|largest| largest.saturating_add(options.increment)).max(options.start.or(Some(1)));
-        let mut options = CreateSequence { start, ..options.clone() };
-        if let Some(old) = &column.restarted {
-            // Open transactions may hold values that will be generated again. They cannot commit to a rebuilt table.
-            draft.rebuilds |= start <= counter::last_reserved(scan.writes, old, scan.cancel)?;
-            if transaction.check_free(old).is_ok() {
-                options.name.clone_from(old);
-            }
-        }
-        let sequence = transaction.stage_sequence(&draft.def, ordinal, &options)?;
-        draft.def = draft.def.with_computed(ordinal, Some(Computed::Numbered { sequence, zero }));
-    }
-    if draft.rebuilds {
-        return scan.copy(&draft, &transaction.stage_table(&draft.def, Some(scan.table))?);
-    }
-    scan.validate(&draft)?;
-    transaction.alter(scan.table, draft.def.keeping_revision_of(scan.table));
-    Ok(())
 }
 
 /// RENAME TABLE with a view or with several pairs, which apply from left to right.

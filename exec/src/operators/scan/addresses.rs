@@ -1,0 +1,44 @@
+//! Filters on ranges of row addresses. The addresses of a segment are consecutive, so such a filter selects rows without reading any.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use roaring::RoaringBitmap;
+use stoa_columnstore::Scanned;
+use stoa_plan::{BinaryOp, ColumnId, Expr, Literal, ROW_ADDRESS, Scan, Value};
+
+/// A segment in which the rows outside the ranges count as deleted; `None` if that leaves no row.
+pub(super) fn narrowed(scan: &Scan, mut unit: Scanned) -> Option<Scanned> {
+    let Some(address) = scan.columns.last().filter(|column| column.ordinal == ROW_ADDRESS) else { return Some(unit) };
+    let addresses = unit.address..unit.address + unit.segment.rows() as u64;
+    for rejected in scan.filters.iter().filter_map(|filter| rejected(filter, address.field.id, &addresses)) {
+        if rejected.len() == addresses.end - addresses.start {
+            return None;
+        }
+        if !rejected.is_empty() {
+            *Arc::make_mut(unit.deleted.get_or_insert_default()) |= rejected;
+        }
+    }
+    Some(unit)
+}
+
+/// The rows that fail a filter, if it only compares their address with constants.
+fn rejected(filter: &Expr, address: ColumnId, addresses: &Range<u64>) -> Option<RoaringBitmap> {
+    let Expr::Binary { op, left, right, .. } = filter else { return None };
+    let of = |side: &Expr| stoa_plan::stack::recurse(|| rejected(side, address, addresses));
+    let row = |address: u64| (address.clamp(addresses.start, addresses.end) - addresses.start) as u32;
+    match (op, &**left, &**right) {
+        (BinaryOp::And, ..) => Some(of(left)? | of(right)?),
+        (BinaryOp::Or, ..) => Some(of(left)? & of(right)?),
+        (_, Expr::Column(id, _), Expr::Literal(Literal { value: Value::UInt(bound), .. })) if *id == address => {
+            let mut rows = RoaringBitmap::new();
+            rows.insert_range(match op {
+                BinaryOp::GtEq => 0..row(*bound),
+                BinaryOp::LtEq => row(bound.saturating_add(1))..row(u64::MAX),
+                _ => return None,
+            });
+            Some(rows)
+        }
+        _ => None,
+    }
+}
