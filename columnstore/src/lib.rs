@@ -55,6 +55,7 @@ pub mod internal {
     pub use crate::database::replication::small_records;
     pub use crate::database::reserve_of;
     pub use crate::database::staging::{discard_received, uses_file};
+    pub use crate::definition::alter::widen_column;
     pub use crate::definition::codec::{decode_proposed, encode_proposed};
     pub use crate::definition::conform::ColumnRules;
     pub use crate::definition::global_keys::{GlobalKey, global_keys, has_global_keys};
@@ -66,6 +67,7 @@ pub mod internal {
     pub use crate::segment::NewFile;
     pub use crate::segment::index_reader::IndexReader;
     pub use crate::table::bounds::ColumnBounds;
+    pub use crate::values::widening::widens;
 }
 
 pub use catalog::check::{CheckReport, Damage};

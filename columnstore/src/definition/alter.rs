@@ -3,6 +3,8 @@
 //! Columns have numbers that are never reused. A segment has the numbers of the columns in its file, the definition those of the
 //! table's columns, which maps ordinals of one to the other. A column that a file lacks has its initial value in all rows. So
 //! ADD, DROP and RENAME rewrite no row, and a new column with the name of a dropped one does not get the old values.
+//!
+//! A column keeps its number when it moves or is widened. Files keep the narrow type until they are merged.
 
 use std::sync::Arc;
 
@@ -21,6 +23,7 @@ use super::schema_change::TableState;
 use super::ttl::Ttl;
 use super::{ColumnDef, TableDef};
 use crate::encoding::{EncodedColumn, Encoding, encode_as};
+use crate::values::widening::{widen, widens};
 use crate::{Error, Result};
 
 /// A change of a table's definition.
@@ -90,12 +93,21 @@ pub struct Layout {
     pub(crate) json_by_value: bool,
     /// See [`TableDef::key_nans_by_value`].
     pub(crate) nans_by_value: bool,
+    /// Whether a file may have a narrower type than its column.
+    pub(crate) widened: bool,
     /// See [`TableDef::series_timestamp`].
     pub(crate) series: Option<u32>,
     pub(crate) kind: TableKind,
     pub(crate) state: TableState,
     /// See [`TableDef::identity`].
     pub(crate) identity: u64,
+}
+
+impl Layout {
+    /// Whether values of the type `stored` can belong to a column of the type `declared`.
+    pub(crate) fn can_read(&self, stored: &DataType, declared: &DataType) -> bool {
+        stored == declared || self.widened && widens(stored, declared)
+    }
 }
 
 /// A column of the stored rows.
@@ -199,7 +211,7 @@ impl TableDef {
         def.check()?;
         let (before, after) = (self.column_numbers(), def.column_numbers());
         let same = |(number, column): (&u32, &ColumnDef)| {
-            before.iter().position(|n| n == number).is_none_or(|at| self.columns[at].ty == column.ty)
+            before.iter().position(|n| n == number).is_none_or(|at| def.layout.can_read(&self.columns[at].ty, &column.ty))
         };
         if self.reference != def.reference || !after.iter().zip(&def.columns).all(same) {
             return Err(self.invalid("the new definition has incompatible column types"));
@@ -269,6 +281,9 @@ impl TableDef {
     pub(crate) fn columns_of(&self, stored: &[u32], columns: &[ArrayRef]) -> Result<Vec<ArrayRef>> {
         let rows = columns.first().map_or(0, Array::len);
         let column = |(ordinal, number): (usize, &u32)| match stored.iter().position(|n| n == number) {
+            Some(at) if widens(columns[at].data_type(), &self.columns[ordinal].ty) => {
+                widen(&columns[at], &self.columns[ordinal].ty)
+            }
             Some(at) => Ok(Arc::clone(&columns[at])),
             None => self.initial_values(ordinal, rows),
         };
@@ -384,6 +399,22 @@ impl TableDef {
     fn refused(&self, cause: Cause, what: &str) -> Error {
         Error::Known(cause, format!("table '{}': {what}", self.name))
     }
+}
+
+/// Gives a column a wider type, without changing its declared type.
+///
+/// # Errors
+/// [`Error::Invalid`] if the column does not exist, or the type is not wider.
+pub fn widen_column(def: &mut TableDef, ordinal: usize, to: &DataType) -> Result<()> {
+    let value = def.initial_value(ordinal)?;
+    if !widens(value.data_type(), to) {
+        return Err(def.invalid(&format!("column '{}' cannot be widened to {to}", def.columns[ordinal].name)));
+    }
+    if let Some(StoredColumn { initial: Some(blob), .. }) = def.layout.columns.get_mut(ordinal) {
+        *blob = constant_blob(&widen(&value, to)?)?.into();
+    }
+    (def.columns[ordinal].ty, def.layout.widened) = (to.clone(), true);
+    Ok(())
 }
 
 /// The blob of a column that has the value of this one row everywhere.

@@ -29,6 +29,8 @@ const REQUIRES_VIEWS: u64 = 256;
 pub(crate) const REQUIRES_VERSION_5: u64 = 1024;
 /// The bit for keys that compare JSON by value.
 const REQUIRES_JSON_KEYS: u64 = 2048;
+/// The bit for files whose types are narrower than their columns.
+const REQUIRES_WIDENING: u64 = 4096;
 /// The bit for [`TableKind::GlobalKey`].
 const REQUIRES_KEY_TABLE: u64 = 8192;
 /// The bit for the types and encodings of format version 4.
@@ -77,6 +79,7 @@ pub fn decode_proposed(bytes: &[u8]) -> Result<TableDef> {
 pub(crate) fn write_definition(def: &TableDef, mut to: table::Builder<'_>) {
     to.set_name(&def.name);
     let native = if def.uses_native_types() { REQUIRES_NATIVE } else { 0 };
+    let widening = if def.layout.widened { REQUIRES_WIDENING } else { 0 };
     let json_keys = if def.layout.json_by_value { REQUIRES_JSON_KEYS } else { 0 };
     let key_table = if def.kind() == TableKind::GlobalKey { REQUIRES_KEY_TABLE } else { 0 };
     to.set_required(native | key_table | json_keys | if def.needs_version_5() { REQUIRES_VERSION_5 } else { 0 });
@@ -244,7 +247,7 @@ fn read_index(from: column::Reader<'_>) -> capnp::Result<BitmapIndex> {
 /// The outer error is the message's, the inner one the content's.
 pub(crate) fn read_definition(from: table::Reader<'_>, partitions: u32) -> capnp::Result<std::result::Result<TableDef, String>> {
     let known = REQUIRES_TTL | REQUIRES_PREFIXES | REQUIRES_INDEXES | REQUIRES_NATIVE | REQUIRES_PIPELINE | REQUIRES_VIEWS;
-    if from.get_required() & !(known | REQUIRES_KEY_TABLE | REQUIRES_VERSION_5 | REQUIRES_JSON_KEYS) != 0 {
+    if from.get_required() & !(known | REQUIRES_KEY_TABLE | REQUIRES_WIDENING | REQUIRES_VERSION_5 | REQUIRES_JSON_KEYS) != 0 {
         return Ok(Err(format!("table '{}' needs a later version of Stoa", from.get_name()?.to_string()?)));
     }
     let mut columns = Vec::new();
@@ -256,6 +259,7 @@ pub(crate) fn read_definition(from: table::Reader<'_>, partitions: u32) -> capnp
     read_indexes(from, &mut layout)?;
     layout.collation = Collation::named(from.get_collation()?.to_str()?);
     layout.json_by_value = from.get_required() & REQUIRES_JSON_KEYS != 0;
+    layout.widened = from.get_required() & REQUIRES_WIDENING != 0;
     layout.nans_by_value = from.get_one_nan();
     if from.has_ttl() {
         layout.ttl = Some(Box::new(Ttl::read(from.get_ttl()?)?));

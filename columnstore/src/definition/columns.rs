@@ -3,7 +3,7 @@
 use super::TableDef;
 
 impl TableDef {
-    /// The definition of a new table in which the column at `from` has the ordinal `to`. Unknown ordinals change nothing.
+    /// The definition in which the column at `from` has the ordinal `to`. Unknown ordinals change nothing.
     #[must_use]
     pub fn with_column_moved(mut self, from: usize, to: usize) -> TableDef {
         if from.max(to) >= self.columns.len() {

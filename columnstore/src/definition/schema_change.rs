@@ -132,6 +132,7 @@ impl TableDef {
     #[must_use]
     pub fn staged(mut self, name: String, identity: u64) -> TableDef {
         self.layout.former_names.clear();
+        self.layout.widened = false;
         self.layout.revision = Revision::OfVersion;
         (self.name, self.layout.identity, self.layout.version) = (name, identity, 0);
         self.with_state(TableState::Staged)

@@ -140,6 +140,7 @@ impl TableDef {
         let computed = (0..self.columns.len()).filter_map(|ordinal| self.computed(ordinal)?.expression());
         let checks = self.checks.iter().map(|check| check.condition.as_str());
         self.layout.json_by_value
+            || self.layout.widened
             || super::global_keys::has_global_keys(self)
             || self.kind() == super::kind::TableKind::GlobalKey
             || self.collation().is_some_and(|collation| collation.version() == 2)

@@ -7,3 +7,4 @@ pub(crate) mod normal;
 pub(crate) mod sharding;
 pub(crate) mod sizes;
 pub(crate) mod types;
+pub(crate) mod widening;

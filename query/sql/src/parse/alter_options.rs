@@ -16,8 +16,9 @@ pub(super) fn option(cursor: &mut Cursor<'_>) -> Result<Option<AlterTable>, SqlE
     }
     if cursor.take("ALGORITHM") || cursor.take("LOCK") {
         cursor.take_token(&Token::Eq);
-        let is_online = matches!(cursor.word()?.as_str(), "instant" | "nocopy" | "none");
-        return Ok(Some(if is_online { AlterTable::ExpectOnline } else { AlterTable::Compound(vec![]) }));
+        // Every LOCK level is met, since writes continue during all changes.
+        let is_instant = matches!(cursor.word()?.as_str(), "instant" | "nocopy");
+        return Ok(Some(if is_instant { AlterTable::ExpectOnline } else { AlterTable::Compound(vec![]) }));
     }
     if cursor.take_two("ORDER", "BY") {
         loop {

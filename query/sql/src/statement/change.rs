@@ -213,7 +213,7 @@ pub enum AlterTable {
     DropAutoIncrement(String),
     /// A column is declared with `SERIES TIMESTAMP`.
     SetSeriesTimestamp(String),
-    /// `LOCK = NONE`, `ALGORITHM = INSTANT`: a warning if the statement blocks writes.
+    /// `ALGORITHM = INSTANT` or `NOCOPY`: a warning if the statement reads or rewrites rows.
     ExpectOnline,
     /// The warning for a clause that is ignored.
     Notice(String),

@@ -2,21 +2,17 @@
 
 mod columns;
 mod constraints;
+mod types;
 
-use arrow::array::ArrayRef;
-use arrow::datatypes::Field;
 use stoa_columnstore::{AlterTable as Change, ColumnDef, Computed, TableDef};
 use stoa_error::Cause;
 use stoa_error::internal::Part;
-use stoa_exec::Conversion;
 use stoa_exec::write::generated_column_message;
 use stoa_plan::names::LocalName;
-use stoa_plan::types::internal::sql_type;
 use stoa_plan::{Collation, DataType, Literal, Value};
 use stoa_sql::internal::StoredSql;
-use stoa_sql::{AlterTable, CreateSequence, Dialect, NewKey, RowQuery, RowValue};
+use stoa_sql::{AlterTable, CreateSequence, NewKey, RowQuery, RowValue};
 
-use super::keys;
 use crate::ddl::definition::{self, StoredForms};
 use crate::ddl::{collations, indexes, ttl};
 use crate::names::kinds;
@@ -45,6 +41,8 @@ pub(crate) struct Draft<'s> {
     pub notices: Vec<String>,
     /// `AUTO_INCREMENT = n`, which applies after all other clauses.
     next_id: Option<i64>,
+    /// `ALGORITHM = INSTANT` or `NOCOPY`.
+    expects_instant: bool,
 }
 
 /// Where a column gets its value in existing rows.
@@ -99,6 +97,7 @@ impl<'s> Draft<'s> {
             regenerates: false,
             notices: vec![],
             next_id: None,
+            expects_instant: clauses.iter().any(|clause| matches!(clause, AlterTable::ExpectOnline)),
         };
         let mut deferred = vec![];
         for clause in clauses {
@@ -119,10 +118,27 @@ impl<'s> Draft<'s> {
         if let Some(next) = draft.next_id {
             draft.restart_auto_increment(next);
         }
-        if draft.reads_rows() && clauses.iter().any(|clause| matches!(clause, AlterTable::ExpectOnline)) {
-            draft.notices.push("ALGORITHM and LOCK are ignored: writes to the table wait for this statement".to_owned());
-        }
+        draft.rebuilds = draft.rebuilds || draft.retypes_expressions();
         Ok(draft)
+    }
+
+    /// Warns or fails if the statement asks for an instant change, and is none.
+    pub fn check_algorithm(&mut self) -> Result<()> {
+        if !self.expects_instant || !self.reads_rows() {
+            return Ok(());
+        }
+        let work = if self.rebuilds { "rebuilds" } else { "scans" };
+        if self.writes.cx().variables.effective().strict_alter_algorithm {
+            let message = format!("ALGORITHM=INSTANT and NOCOPY are not supported for this change, which {work} the table");
+            return Err(Error::Known(Cause::NotSupported, message));
+        }
+        self.notices.push(format!("ALGORITHM is ignored: this change {work} the table"));
+        Ok(())
+    }
+
+    /// Whether the cluster is below feature level 2, where moving or widening a column and dropping a key rebuild the table.
+    fn has_old_nodes(&self) -> bool {
+        self.writes.store().deployment().lacks_collation_weights()
     }
 
     fn give_awaited_names(&mut self, is_due: impl Fn(&TableDef, &str) -> bool) -> Result<()> {
@@ -374,86 +390,6 @@ impl<'s> Draft<'s> {
         }
         Ok(())
     }
-
-    /// ALTER COLUMN TYPE, which keeps the rest of the declaration.
-    fn alter_type(&mut self, ordinal: usize, ty: DataType, declared: &str, using: Option<&str>) -> Result<()> {
-        let (before, default) = (self.def.clone(), self.def.default_value(ordinal)?);
-        self.set_type(ordinal, ty, declared, using)?;
-        if self.columns[ordinal].is_converted() {
-            keys::check_conversion(&before, ordinal, &self.def.columns[ordinal], using.is_some())?;
-        }
-        default.map_or(Ok(()), |value| self.convert_default(ordinal, &value, &before.columns[ordinal]))
-    }
-
-    /// If the values are converted, the column loses its constant default.
-    fn set_type(&mut self, ordinal: usize, ty: DataType, declared: &str, using: Option<&str>) -> Result<()> {
-        let old = &self.def.columns[ordinal].clone();
-        if is_generated(&self.def, ordinal) {
-            let way_out = "DROP it and ADD it with the new type";
-            return Err(Error::Invalid(format!("generated column '{}' cannot change its type: {way_out}", old.name)));
-        }
-        let sql_type = sql_type::for_storage(ty, declared);
-        let new =
-            StoredForms::of(self.writes).column(ColumnDef { ty: ty.to_arrow(), sql_type: sql_type.to_owned(), ..old.clone() });
-        let new = collations::resolved(self.writes.cx(), new, self.def.collation());
-        if using.is_some() || old.collation() != new.collation() || !keeps_values(old, &new) {
-            // Converted values could expire early.
-            if self.def.ttl().is_some_and(|ttl| ttl.column as usize == ordinal) {
-                return Err(Error::Invalid(format!(
-                    "column '{}' cannot be converted: the TTL uses it; REMOVE TTL first",
-                    new.name
-                )));
-            }
-            keys::check_type(&self.def, ordinal, &new)?;
-            self.drop_needless_prefixes(&new);
-            self.convert_values(ordinal, new.logical_type(), using)?;
-            let name = LocalName::Displaced(&ordinal.to_string()).encode();
-            let column = ColumnDef { name, nullable: true, ..new.clone() };
-            self.change(&Change::AddColumn { column, default: None, computed: self.def.computed(ordinal).cloned() })?;
-            self.change(&Change::ReplaceColumn(new.name.clone()))?;
-        }
-        self.redeclare(ordinal, old, new);
-        Ok(())
-    }
-
-    /// As in PostgreSQL, USING reads the row as it was before any conversion.
-    fn convert_values(&mut self, ordinal: usize, ty: DataType, using: Option<&str>) -> Result<()> {
-        let scope = expressions::scope(&self.def, |at| {
-            Some(&self.columns[at]).filter(|source| !source.computed).map(|source| source.slot)
-        });
-        let source = &mut self.columns[ordinal];
-        if source.is_converted() || source.computed {
-            return Err(Error::Invalid(format!("cannot alter the type of column '{}' twice", self.def.columns[ordinal].name)));
-        }
-        let value = using.map_or(RowValue::Slot(source.slot), |text| RowValue::Expression(text.to_owned(), scope));
-        // Unlike an assignment, ALTER TABLE may remove the fields of a struct.
-        source.value = if ty.is_nested() { value.cast(ty) } else { RowValue::Assigned(Box::new(value), ty, Dialect::Stoa) };
-        (source.nullable, self.rebuilds) = (true, true);
-        Ok(())
-    }
-
-    fn convert_default(&mut self, ordinal: usize, value: &ArrayRef, old: &ColumnDef) -> Result<()> {
-        let (column, cx) = (&self.def.columns[ordinal], self.writes.cx());
-        let (from, to) = (old.logical_type(), column.logical_type());
-        let value = stoa_exec::cast(value, &from.to_arrow(), false).map_err(stoa_exec::Error::from)?;
-        let value = crate::stored_values::with_years(column, &Field::new("", from.to_arrow(), true), &value);
-        let value = if from.is_nested() && to.is_nested() {
-            let conversion = Conversion { zone: cx.variables.zone(), ..Conversion::default() };
-            conversion.apply(&value, from, to).map_err(|error| (Cause::WrongValue, error.to_string()))
-        } else {
-            let value =
-                cx.casts(cx.client_dialect()).assign_array(&value, from, to, (&column.name, &column.column_type().to_string()));
-            value.map_err(|misfit| (misfit.cause, misfit.what))
-        };
-        let value = value.map_err(|(cause, what)| {
-            Error::Known(
-                cause,
-                format!("the default of column '{}' cannot be cast to {}: {what}", column.name, column.column_type()),
-            )
-        })?;
-        self.def = definition::with_default(self.def.clone(), ordinal, &value)?;
-        Ok(())
-    }
 }
 
 /// The sequence of a numbered column.
@@ -476,15 +412,4 @@ impl<'a> Numbering<'a> {
             Numbering::New(options) => Ok((String::new(), Some(options.clone()))),
         }
     }
-}
-
-/// Whether every stored value of one declaration is a stored value of the other.
-fn keeps_values(old: &ColumnDef, new: &ColumnDef) -> bool {
-    let wider = new.max_length().is_none_or(|after| old.max_length().is_some_and(|before| before <= after));
-    let finer = new.second_digits().is_none_or(|after| old.second_digits().is_some_and(|before| before <= after));
-    let is_free = matches!(new.logical_type(), DataType::Utf8 | DataType::Collated(_)) || old.is_json() && new.is_json();
-    // The declaration of a nested type may limit its elements.
-    let is_same = old.logical_type() == new.logical_type()
-        && (!new.ty.is_nested() || old.column_type().is_declared_like(new.column_type()));
-    new.ty == old.ty && wider && finer && !new.restricts(old) && (is_free || is_same)
 }

@@ -51,6 +51,7 @@ pub(crate) fn alter_table(writes: &Writes, alter: &Alter, keys: &StorageKeys, ca
     let table = Operation::Alter.target(writes.store(), &alter.table)?;
     let mut draft = storage_keys::draft(writes, &table, &clauses, keys)?;
     draft.def = super::collations::supported_in_expressions(writes.cx(), with_zones(writes, &table, &draft)?);
+    draft.check_algorithm()?;
     let mut messages = declarations::finish(writes.queries(), &mut draft.def, draft.notices.clone())?;
     if let Some(name) = renamed {
         check_database(writes, &table.name, name)?;

@@ -96,7 +96,7 @@ impl Draft<'_> {
             self.edit(|def| def.with_column_moved(from, to));
             let source = self.columns.remove(from);
             self.columns.insert(to, source);
-            self.rebuilds = true;
+            self.rebuilds |= self.has_old_nodes();
         }
         Ok(())
     }
@@ -109,7 +109,7 @@ impl Draft<'_> {
 
     pub(super) fn drop_keyed_column(&mut self, name: &str) -> Result<()> {
         if let Some(def) = keys::without_column(self.writes.cx(), &self.def, self.ordinal(name)? as u32)? {
-            (self.def, self.rebuilds) = (def, true);
+            self.reduce_keys(def);
         }
         self.drop_column(name)
     }

@@ -69,9 +69,20 @@ impl Draft<'_> {
     }
 
     pub(super) fn drop_index(&mut self, name: &str) -> Result<()> {
-        // Row locks identify a unique key by its position, so the keys of a stored table never change.
-        self.rebuilds |= !indexes::has_index(&self.def, name);
-        indexes::without_index(self.def.clone(), name).map(|def| self.def = def)
+        indexes::without_index(self.def.clone(), name).map(|def| self.reduce_keys(def))
+    }
+
+    /// Takes a definition with fewer keys or key columns. The rows stay in place if only whole unique keys and indexes are gone.
+    pub(super) fn reduce_keys(&mut self, new: TableDef) {
+        let old = &self.def;
+        let is_placed_alike = (&old.shard_key, &old.sort_key, old.reference) == (&new.shard_key, &new.sort_key, new.reference);
+        let is_still_unique = new.unique_keys.iter().all(|key| old.unique_keys.contains(key));
+        // An index on the same columns shares the files of a key, which may hold prefixes.
+        let has_prefix = |at: &u32| old.declarations().is_unique_by_prefix(&old.columns[*at as usize].name);
+        let mut dropped = old.unique_keys.iter().filter(|key| !new.unique_keys.contains(key));
+        let needs_copy = dropped.any(|key| self.has_old_nodes() || key.columns.iter().any(has_prefix));
+        self.rebuilds |= !is_placed_alike || !is_still_unique || needs_copy;
+        self.def = new;
     }
 
     /// Drops the CHECK constraint, or else the foreign key or unique key, of this name.
