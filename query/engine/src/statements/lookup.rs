@@ -80,6 +80,7 @@ impl Queries {
         if let Some(open) = &mut *transactions.open.try_lock()? {
             // The first statement sets the transaction up, which may wait.
             (joins && (may_wait || open.going().ok()?.used)).then_some(())?;
+            open.note_reads(store, query.plan());
             return attempt(open, store, &cancel.cloned().unwrap_or_default(), |transaction| {
                 transaction.attempt(query, values, may_wait)
             });

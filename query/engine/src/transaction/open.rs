@@ -1,5 +1,7 @@
 //! The transaction of a session, between BEGIN and COMMIT or ROLLBACK.
 
+mod savepoints;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,8 +10,9 @@ use stoa_admin::LockScope;
 use stoa_error::{Cause, Failure, FailureKind};
 use stoa_exec::CancelToken;
 use stoa_plan::Query;
-use stoa_sql::{IsolationLevel, Savepoint, Statement};
+use stoa_sql::{IsolationLevel, Statement};
 
+pub(crate) use self::savepoints::savepoint;
 use super::Transactions;
 use super::isolation::Setup;
 use super::lock_tables::scopes_read;
@@ -357,44 +360,6 @@ fn begin(
     let mut mode = transactions.mode.lock();
     (mode.explicit, mode.isolation, mode.read_only) = (true, Some(level), read_only.then_some(true).or(mode.read_only));
     Ok("transaction begun".into())
-}
-
-/// SAVEPOINT, ROLLBACK TO, RELEASE.
-pub(crate) fn savepoint(transactions: &Transactions, savepoint: &Savepoint) -> Result<String> {
-    let mut open = transactions.open.lock();
-    let outside = "no transaction is open: savepoints can only be used inside a transaction";
-    if open.is_none()
-        && transactions.cx().client.mysql
-        && transactions.autocommit()
-        && !matches!(savepoint, Savepoint::RollBackTo(_))
-    {
-        transactions.cx().diagnostics.warn("no transaction is open: nothing to roll back".to_owned());
-        return Ok(String::new());
-    }
-    let open = open.as_mut().ok_or_else(|| Error::Invalid(outside.into()))?.going()?;
-    let names = &mut open.savepoints;
-    let place = |name: &String| {
-        let found = names.iter().rposition(|known| known.as_ref() == Some(name));
-        found.ok_or_else(|| Error::Invalid(format!("savepoint '{name}' does not exist")))
-    };
-    match savepoint {
-        Savepoint::Set(name) => {
-            open.set_savepoint(Some(name.clone()));
-            Ok(format!("savepoint {name} set"))
-        }
-        Savepoint::RollBackTo(name) => {
-            let place = place(name)?;
-            names.truncate(place + 1);
-            open.undo_to(place as u32);
-            open.transaction.release_unused_locks();
-            Ok(format!("rolled back to savepoint {name}"))
-        }
-        Savepoint::Release(name) => {
-            let place = place(name)?;
-            names.truncate(place);
-            Ok(format!("savepoint {name} released"))
-        }
-    }
 }
 
 impl Open {
