@@ -3,7 +3,9 @@
 //! Storage relies on few guarantees: bytes are durable once [`DiskFile::sync`] has returned, names once [`Disk::sync_folder`]
 //! has; a rename is atomic. Any part of what was not synced may survive a crash.
 
+pub(crate) mod atomic_bits;
 pub(crate) mod mapped;
+pub(crate) mod paged;
 pub(crate) mod rationed;
 pub(crate) mod reserve;
 

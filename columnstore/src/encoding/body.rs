@@ -10,6 +10,7 @@ use super::bitpacked::BitPacked;
 use super::compressed::{Codec, Compressed};
 use super::condition::{BytesCondition, Condition, IntCondition, Kind};
 use super::constant::Constant;
+use super::deferred::Deferred;
 use super::delta::Delta;
 use super::dictionary::Dictionary;
 use super::entries::{EntrySet, Shape};
@@ -56,6 +57,10 @@ pub(super) enum Body {
     Uuid(Uuids),
     /// See [`super::shredded`].
     Shredded(JsonDocuments),
+    /// See [`super::deferred`].
+    Deferred(Deferred),
+    /// See [`super::loading`].
+    Unopened { nulls: usize },
 }
 
 /// A condition made ready for a payload.
@@ -131,7 +136,12 @@ impl Body {
     /// Details for EXPLAIN; empty if the encoding's name is enough.
     pub(super) fn describe(&self) -> String {
         match self {
-            Body::Plain(_) | Body::Constant(_) | Body::Compressed(_) | Body::Uuid(_) => String::new(),
+            Body::Plain(_)
+            | Body::Constant(_)
+            | Body::Compressed(_)
+            | Body::Uuid(_)
+            | Body::Deferred(_)
+            | Body::Unopened { .. } => String::new(),
             Body::Nested(body) => body.describe(),
             Body::Shredded(body) => body.describe(),
             Body::RunLength(body) => body.describe(),
@@ -250,6 +260,8 @@ impl Body {
         let count = selection.map_or(rows, <[u32]>::len);
         match self {
             Body::Plain(body) => body.read(ty, kind, first_row, rows, selection, nulls),
+            Body::Deferred(body) => body.read(first_row, rows, selection, nulls),
+            Body::Unopened { .. } => Err(damaged("it is not open")),
             Body::Constant(body) => body.read(kind, count, nulls),
             Body::RunLength(body) => body.read(kind, first_row, rows, selection, nulls),
             Body::Dictionary(body) => body.read(kind, first_row, rows, selection, nulls),
@@ -273,6 +285,8 @@ impl Body {
     pub(super) fn value(&self, kind: Kind, row: usize) -> Result<Option<Datum>> {
         match self {
             Body::Plain(body) => body.value(kind, row).map(Some),
+            Body::Deferred(body) => body.value(row),
+            Body::Unopened { .. } => Err(damaged("it is not open")),
             Body::Constant(body) => single::value_at(body.entries(), 0),
             Body::RunLength(body) => single::value_at(body.entries(), body.run_of(row)),
             Body::Dictionary(body) => single::value_at(body.entries(), body.code(row)),

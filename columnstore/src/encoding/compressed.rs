@@ -38,7 +38,7 @@ pub(super) enum Codec {
 pub(super) struct Compressed {
     codec: Codec,
     framing: Framing,
-    stored: Buffer,
+    pub(super) stored: Buffer,
 }
 
 /// Compresses one block.
@@ -99,8 +99,7 @@ impl Compressed {
     /// Reads and checks the payload.
     pub(super) fn open(codec: Codec, reader: &mut Reader, rows: usize) -> std::result::Result<Self, String> {
         let framing = Framing::open(reader, rows)?;
-        let stored = reader.rest();
-        framing.check(stored.len())?;
+        let stored = text::stored(reader)?;
         Ok(Compressed { codec, framing, stored })
     }
 

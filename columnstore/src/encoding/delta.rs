@@ -20,7 +20,7 @@ use super::width::{PACKED, WORDS};
 pub(super) struct Delta {
     frame: Frame,
     firsts: Vec<u64>,
-    steps: PackedBlocks,
+    pub(super) steps: PackedBlocks,
 }
 
 /// The steps, if the residuals ascend.

@@ -7,6 +7,7 @@
 //! Entries are sorted, so that a range of values is a range of codes. The code of a NULL row is its predecessor's.
 
 use std::hash::{BuildHasher, Hasher};
+use std::ops::Range;
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, DictionaryArray, UInt32Array};
@@ -23,6 +24,8 @@ use super::values::Keys;
 use super::width::{PACKED, WORDS};
 use super::{Encoded, estimate};
 use crate::Result;
+use crate::cache::Charged;
+use crate::disk::paged::Section;
 use crate::values::bytes::equal;
 
 /// After this many equal values, the next one is expected to be equal too.
@@ -31,7 +34,7 @@ const LONG_RUN: usize = 8;
 /// A dictionary column.
 #[derive(Debug)]
 pub(super) struct Dictionary {
-    entries: ArrayRef,
+    entries: Charged<ArrayRef>,
     how: String,
     pub(super) codes: PackedBlocks,
 }
@@ -122,16 +125,22 @@ pub(super) fn write(entries: &Encoded, distinct: &Distinct, out: &mut Vec<u8>) -
 }
 
 impl Dictionary {
-    /// Reads and checks the payload, every code included.
+    /// Reads and checks the payload, except for the codes.
     pub(super) fn open(reader: &mut Reader, ty: &DataType, rows: usize) -> std::result::Result<Self, String> {
         let (entries, how) = entries::open(reader, ty)?;
         let codes = PackedBlocks::open(reader, rows)?;
-        let mut within = [0; WORDS];
-        for block in 0..codes.blocks() {
+        Ok(Dictionary { entries: Charged::array(entries), how, codes })
+    }
+
+    /// Loads and checks the codes of some rows.
+    pub(super) fn load(&self, source: &Section, rows: Range<usize>) -> std::result::Result<(), String> {
+        let (Dictionary { entries, codes, .. }, mut within) = (self, [0; WORDS]);
+        codes.load(source, rows.clone())?;
+        for block in rows.start / PACKED..rows.end.div_ceil(PACKED) {
             if codes.base(block) != 0 {
                 return Err("unexpected base for dictionary codes".into());
             }
-            let rows = (rows - block * PACKED).min(PACKED);
+            let rows = (rows.end - block * PACKED).min(PACKED);
             let last = (entries.len() as u64).checked_sub(1).ok_or("no entries")?;
             codes.range(block, 0, last, &mut within);
             stoa_kernels::mask::clear_tail(&mut within[..rows.div_ceil(64)], rows);
@@ -139,7 +148,7 @@ impl Dictionary {
                 return Err("dictionary code out of range".into());
             }
         }
-        Ok(Dictionary { entries, how, codes })
+        Ok(())
     }
 
     /// Its parameters, for EXPLAIN and `stoa inspect`.
@@ -177,6 +186,6 @@ impl Dictionary {
 /// A dictionary array over shared entries. Every code is below their number.
 pub(super) fn dictionary_array(codes: Vec<u32>, entries: &ArrayRef, nulls: Option<NullBuffer>) -> ArrayRef {
     let keys = UInt32Array::new(ScalarBuffer::from(codes), nulls);
-    // SAFETY: `open` checked that every code is below the number of entries; a constant column has code 0 and one entry.
+    // SAFETY: `load` checked that every code of these rows is below the number of entries; a constant column has code 0 and one entry.
     Arc::new(unsafe { DictionaryArray::<UInt32Type>::new_unchecked(keys, entries.clone()) })
 }

@@ -117,10 +117,15 @@ fn shape(bits: &[u64], entries: usize) -> Shape {
     }
 }
 
+/// Whether entries can have this encoding.
+pub(super) fn may_be(encoding: Encoding) -> bool {
+    matches!(encoding, Encoding::Plain | Encoding::BitPacked | Encoding::Fsst | Encoding::Nested)
+}
+
 /// Opens a blob of entries within a blob, and decodes it.
 pub(super) fn open(reader: &mut Reader, ty: &DataType) -> std::result::Result<(ArrayRef, String), String> {
     let (encoding, count, bytes) = reader.child()?;
-    if !matches!(encoding, Encoding::Plain | Encoding::BitPacked | Encoding::Fsst | Encoding::Nested) {
+    if !may_be(encoding) {
         return Err(format!("entries cannot be {}", encoding.name()));
     }
     if count > 1 << 20 {

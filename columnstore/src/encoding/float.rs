@@ -86,7 +86,7 @@ pub(super) struct ScaledFloat {
     power: f64,
     rows: Vec<u32>,
     values: Vec<u64>,
-    integers: BitPacked,
+    pub(super) integers: BitPacked,
 }
 
 impl ScaledFloat {

@@ -155,8 +155,7 @@ impl Fsst {
         for (symbol, value) in table.symbols.iter_mut().zip(reader.u64s(count)?) {
             *symbol = Symbol::from_slice(&value.to_le_bytes());
         }
-        let stored = reader.rest();
-        framing.check(stored.len())?;
+        let stored = text::stored(reader)?;
         Ok(Fsst { framing, table, count, stored })
     }
 

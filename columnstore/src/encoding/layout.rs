@@ -3,21 +3,49 @@
 use arrow::buffer::Buffer;
 
 use super::Encoding;
+use crate::disk::paged::Section;
 
-/// A cursor over a blob. Each call checks that the bytes are there.
+/// A cursor over a blob. Each call checks that the bytes are there, and verifies them unless it says otherwise.
 pub(super) struct Reader {
-    buffer: Buffer,
+    buffer: Section,
     at: usize,
+    /// The column loads its bulk sections before it uses them.
+    is_lazy: bool,
 }
 
 impl Reader {
     /// From the first byte.
     pub(super) fn new(buffer: Buffer) -> Self {
-        Reader { buffer, at: 0 }
+        Reader::of_section(buffer.into(), false)
+    }
+
+    /// The same for bytes that may not be verified yet.
+    pub(super) fn of_section(buffer: Section, is_lazy: bool) -> Self {
+        Reader { buffer, at: 0, is_lazy }
+    }
+
+    /// A lazy reader at the same position.
+    pub(super) fn lazy(&self) -> Reader {
+        Reader { buffer: self.buffer.clone(), at: self.at, is_lazy: true }
     }
 
     /// The next bytes, without a copy.
     pub(super) fn take(&mut self, bytes: usize) -> Result<Buffer, String> {
+        let slice = self.skip(bytes)?;
+        self.buffer.load(&slice).map(|()| slice)
+    }
+
+    /// The next bytes, which a lazy reader does not verify.
+    pub(super) fn bulk(&mut self, bytes: usize) -> Result<Buffer, String> {
+        if self.is_lazy { self.skip(bytes) } else { self.take(bytes) }
+    }
+
+    /// Whether the address of the next byte is a multiple of `alignment`.
+    pub(super) fn is_aligned(&self, alignment: usize) -> bool {
+        (self.buffer.as_ptr().addr() + self.at).is_multiple_of(alignment)
+    }
+
+    fn skip(&mut self, bytes: usize) -> Result<Buffer, String> {
         let left = self.buffer.len() - self.at;
         if bytes > left {
             return Err(format!("{bytes} bytes expected at {} of {}", self.at, self.buffer.len()));
@@ -27,11 +55,9 @@ impl Reader {
         Ok(slice)
     }
 
-    /// All that is left.
-    pub(super) fn rest(&mut self) -> Buffer {
-        let slice = self.buffer.slice(self.at);
-        self.at = self.buffer.len();
-        slice
+    /// All that is left, as a [bulk](Reader::bulk) section.
+    pub(super) fn rest(&mut self) -> Result<Buffer, String> {
+        self.bulk(self.buffer.len() - self.at)
     }
 
     /// Skips to a multiple of `alignment`.
@@ -78,11 +104,18 @@ impl Reader {
 
     /// A blob within the blob: its encoding, its rows and its bytes.
     pub(super) fn child(&mut self) -> Result<(Encoding, usize, Buffer), String> {
+        let (encoding, rows, bytes) = self.child_section()?;
+        bytes.load(&bytes).map(|()| (encoding, rows, Buffer::clone(&bytes)))
+    }
+
+    /// The same without verification, for a column that loads itself.
+    pub(super) fn child_section(&mut self) -> Result<(Encoding, usize, Section), String> {
         let tag = self.u8()?;
         let encoding = Encoding::from_tag(tag).ok_or_else(|| format!("unknown encoding {tag}"))?;
         let (rows, bytes) = (self.u32()? as usize, self.u32()? as usize);
         self.align(16)?;
-        Ok((encoding, rows, self.take(bytes)?))
+        self.skip(bytes)?;
+        Ok((encoding, rows, self.buffer.part(self.at - bytes, bytes)))
     }
 }
 

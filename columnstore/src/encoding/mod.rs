@@ -17,6 +17,7 @@ mod codes;
 mod compressed;
 mod condition;
 mod constant;
+mod deferred;
 mod delta;
 mod dictionary;
 mod entries;
@@ -27,6 +28,7 @@ mod float;
 mod fsst;
 
 mod layout;
+mod loading;
 mod nested;
 mod nulls;
 mod packed;
@@ -48,7 +50,7 @@ mod uuid;
 mod values;
 mod width;
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use arrow::array::ArrayRef;
 use arrow::buffer::Buffer;
@@ -60,6 +62,7 @@ use body::{Body, FilterPlan};
 pub use codes::{CodeMapping, PackedCodes};
 use condition::{Condition, Kind};
 pub(crate) use estimate::{encode_plain, encode_uuids, encode_validity};
+use loading::{Loading, Used};
 use nulls::Nulls;
 pub use pairs::{PairFilter, Relation};
 pub(crate) use rows::{read_rows, write_rows};
@@ -197,13 +200,16 @@ pub struct PreparedPredicate {
     kernel: &'static str,
     /// Takes the place of `plan`.
     text: Option<Arc<TextPlan>>,
+    /// If the entries of the column were deferred: its replacement once they are decoded.
+    on_entries: Option<Arc<OnceLock<PreparedPredicate>>>,
 }
 
 impl PreparedPredicate {
     /// The name of the kernel that decides blocks, for EXPLAIN.
     #[must_use]
     pub fn kernel(&self) -> &'static str {
-        self.text.as_deref().map_or(self.kernel, TextPlan::kernel)
+        let latest = self.on_entries.as_deref().and_then(OnceLock::get).unwrap_or(self);
+        latest.text.as_deref().map_or(latest.kernel, TextPlan::kernel)
     }
 }
 
@@ -216,6 +222,7 @@ pub struct EncodedColumn {
     rows: usize,
     nulls: Nulls,
     body: Body,
+    loading: Loading,
 }
 
 impl EncodedColumn {
@@ -225,21 +232,6 @@ impl EncodedColumn {
     /// What is wrong with the blob.
     pub fn open(encoding: Encoding, ty: &DataType, rows: usize, bytes: Buffer) -> std::result::Result<Self, String> {
         EncodedColumn::open_parent(encoding, ty, rows, bytes, Vec::new())
-    }
-
-    /// As [`EncodedColumn::open`], for a blob whose values are partly in child columns.
-    pub(crate) fn open_parent(
-        encoding: Encoding,
-        ty: &DataType,
-        rows: usize,
-        bytes: Buffer,
-        children: Vec<Arc<EncodedColumn>>,
-    ) -> std::result::Result<Self, String> {
-        let kind = Kind::of(ty).ok_or_else(|| format!("a column cannot be of type {ty}"))?;
-        let mut reader = layout::Reader::new(bytes);
-        let nulls = Nulls::open(&mut reader, rows)?;
-        let body = Body::open(encoding, &mut reader, ty, kind, rows, children)?;
-        Ok(EncodedColumn { encoding, ty: ty.clone(), kind, rows, nulls, body })
     }
 
     /// The encoding.
@@ -257,20 +249,25 @@ impl EncodedColumn {
     /// Rows that are NULL.
     #[must_use]
     pub fn null_count(&self) -> usize {
-        self.nulls.count(self.rows)
+        if let Body::Unopened { nulls } = self.body { nulls } else { self.nulls.count(self.rows) }
     }
 
     /// For people, e.g. `dictionary(7 entries plain, codes 3 bits)`.
     #[must_use]
     pub fn describe(&self) -> String {
-        let detail = self.body.describe();
+        let detail = self.decoded().unwrap_or(self).body.describe();
         if detail.is_empty() { self.encoding.name().to_string() } else { format!("{}({detail})", self.encoding.name()) }
     }
 
     /// The distinct values, sorted, if the column has a dictionary: decoded once, shared by pointer.
     #[must_use]
     pub fn dictionary(&self) -> Option<ArrayRef> {
-        self.body.dictionary().cloned()
+        self.with_dictionary()?.body.dictionary().cloned()
+    }
+
+    /// A stage whose dictionary is decoded, if it has one.
+    fn with_dictionary(&self) -> Option<&EncodedColumn> {
+        if self.encoding == Encoding::RunLength { self.opened().ok() } else { self.decoded().ok() }
     }
 
     /// Makes a predicate ready for this column: once per segment, not once per block.
@@ -278,13 +275,23 @@ impl EncodedColumn {
     /// # Errors
     /// [`Error::Invalid`] if the predicate's constants do not fit the column's type; what a function returns.
     pub fn prepare(&self, predicate: &Predicate) -> Result<PreparedPredicate> {
-        let condition = Condition::compile(predicate, self.kind)?;
+        self.opened()?.prepare_condition(Condition::compile(predicate, self.kind)?)
+    }
+
+    fn prepare_condition(&self, condition: Condition) -> Result<PreparedPredicate> {
         if matches!(condition, Condition::IsNull | Condition::IsNotNull) {
-            return Ok(PreparedPredicate { condition, plan: FilterPlan::Values, kernel: "validity", text: None });
+            return Ok(PreparedPredicate {
+                condition,
+                plan: FilterPlan::Values,
+                kernel: "validity",
+                text: None,
+                on_entries: None,
+            });
         }
         let plan = self.body.plan(&condition, self.null_count() > 0)?;
         let kernel = self.body.kernel(&plan);
-        Ok(PreparedPredicate { condition, plan, kernel, text: None })
+        let on_entries = matches!(self.body, Body::Deferred(_)).then(Arc::default);
+        Ok(PreparedPredicate { condition, plan, kernel, text: None, on_entries })
     }
 
     /// As [`EncodedColumn::prepare`], given a text filter with the same meaning as the predicate.
@@ -293,7 +300,7 @@ impl EncodedColumn {
     /// As [`EncodedColumn::prepare`].
     pub fn prepare_text(&self, predicate: &Predicate, text: Option<&Arc<TextFilter>>) -> Result<PreparedPredicate> {
         let prepared = self.prepare(predicate)?;
-        let text = text.filter(|_| prepared.plan.reads() && self.body.framing().is_some());
+        let text = text.filter(|_| prepared.plan.reads() && self.current().body.framing().is_some());
         Ok(PreparedPredicate { text: text.map(|text| Arc::new(TextPlan::new(Arc::clone(text), self.kind))), ..prepared })
     }
 
@@ -316,6 +323,11 @@ impl EncodedColumn {
             return Err(Error::Invalid(format!("a mask of {} words for rows {first_row}+{rows}", mask.len())));
         }
         kernels::clear_tail(mask, rows);
+        let (column, prepared) = self.load_for_filter(prepared, first_row..first_row + rows, mask)?;
+        column.filter_loaded(prepared, first_row, rows, mask)
+    }
+
+    fn filter_loaded(&self, prepared: &PreparedPredicate, first_row: usize, rows: usize, mask: &mut [u64]) -> Result<()> {
         if let Some(text) = &prepared.text {
             return self.filter_text(prepared, text, (first_row, rows), mask);
         }
@@ -374,7 +386,7 @@ impl EncodedColumn {
         if selection.is_empty() {
             return Ok(());
         }
-        let values = self.read(first_row, rows, if all { None } else { Some(&selection) })?;
+        let values = self.read_loaded(first_row, rows, if all { None } else { Some(&selection) })?;
         if all && let Condition::Function(function) = &prepared.condition {
             let passes = values::call(function, &values)?;
             mask.iter_mut().zip(passes.bit_chunks().iter_padded()).for_each(|(word, passes)| *word &= passes);
@@ -393,6 +405,7 @@ impl EncodedColumn {
 
     /// Rows `first_row..first_row + rows`, or only those of `selection` (ascending, relative to `first_row`). Strings with a
     /// dictionary come back as `Dictionary(UInt32, Utf8View)` over [`EncodedColumn::dictionary`], all else in the column's type.
+    /// A pinned column may return plain strings until it has decoded a large dictionary.
     ///
     /// # Errors
     /// [`Error::Invalid`] if the rows are not the column's, or the blob is damaged in a way that only reading shows.
@@ -402,6 +415,10 @@ impl EncodedColumn {
         if !selection.is_none_or(ascends) {
             return Err(Error::Invalid(format!("the selection is unsorted or exceeds {rows} rows")));
         }
+        self.load(first_row..first_row + rows, selection.map_or(Used::All, Used::Rows))?.read_loaded(first_row, rows, selection)
+    }
+
+    fn read_loaded(&self, first_row: usize, rows: usize, selection: Option<&[u32]>) -> Result<ArrayRef> {
         let nulls = self.nulls.read(first_row, rows, selection);
         self.body.read(&self.ty, self.kind, first_row, rows, selection, nulls)
     }
@@ -416,6 +433,10 @@ impl EncodedColumn {
         if exceeds || !first_row.is_multiple_of(64) || selection.mask().len() != rows.div_ceil(64) {
             return Err(Error::Invalid(format!("the selection does not match rows {first_row}+{rows}")));
         }
+        self.load(first_row..first_row + rows, Used::Rows(selection.rows()))?.read_loaded_selection(first_row, rows, selection)
+    }
+
+    fn read_loaded_selection(&self, first_row: usize, rows: usize, selection: &Selection) -> Result<ArrayRef> {
         let nulls = self.nulls.read_selected(first_row, rows, selection);
         if let Body::RunLength(body) = &self.body
             && let Some(masked) = body.masked(first_row, selection)
@@ -437,7 +458,8 @@ impl EncodedColumn {
     /// As [`EncodedColumn::read`].
     pub fn value(&self, row: usize) -> Result<Option<Datum>> {
         self.check_range(row, 1)?;
-        if self.nulls.is_null(row) { Ok(None) } else { self.body.value(self.kind, row) }
+        let column = self.load(row..row + 1, Used::All)?;
+        if column.nulls.is_null(row) { Ok(None) } else { column.body.value(self.kind, row) }
     }
 
     /// The same as an array.

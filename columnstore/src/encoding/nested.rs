@@ -90,12 +90,12 @@ impl Chunks {
 }
 
 fn open_child(reader: &mut Reader, ty: &DataType) -> std::result::Result<EncodedColumn, String> {
-    let (encoding, rows, bytes) = reader.child()?;
+    let (encoding, rows, bytes) = reader.child_section()?;
     // Only the floats of vectors exceed a chunk, and each of them takes space.
     if rows == 0 || rows > CHUNK.max(bytes.len()) {
         return Err(format!("a child of {rows} values"));
     }
-    EncodedColumn::open(encoding, ty, rows, bytes)
+    EncodedColumn::open_parent(encoding, ty, rows, bytes, Vec::new())
 }
 
 fn flat(array: ArrayRef) -> Result<ArrayRef> {
@@ -149,11 +149,10 @@ impl Nested {
         let children = match (&self.ends, self.shape) {
             (Some(ends), _) => return read_lists(ends, &self.children[0], &rows, selection),
             (None, Shape::Vector(width)) => {
-                let all = self.children[0].read(rows.start * width..rows.end * width, None)?;
-                vec![
-                    selection
-                        .map_or_else(|| Arc::clone(&all), |rows| gather_vectors(all.as_primitive::<Float32Type>(), width, rows)),
-                ]
+                let wanted = selected_range(rows.len(), selection);
+                let all = self.children[0].read((rows.start + wanted.start) * width..(rows.start + wanted.end) * width, None)?;
+                let gather = |rows| gather_vectors(all.as_primitive::<Float32Type>(), width, wanted.start, rows);
+                vec![selection.map_or_else(|| Arc::clone(&all), gather)]
             }
             (None, _) => self.children.iter().map(|child| child.read(rows.clone(), selection)).collect::<Result<_>>()?,
         };
@@ -161,8 +160,14 @@ impl Nested {
     }
 }
 
-fn gather_vectors(floats: &Float32Array, width: usize, rows: &[u32]) -> ArrayRef {
-    let ranges = || rows.iter().map(|row| *row as usize * width..(*row as usize + 1) * width);
+/// From the first selected row to the last.
+fn selected_range(rows: usize, selection: Option<&[u32]>) -> Range<usize> {
+    let Some(picked) = selection else { return 0..rows };
+    picked.first().zip(picked.last()).map_or(0..0, |(first, last)| *first as usize..*last as usize + 1)
+}
+
+fn gather_vectors(floats: &Float32Array, width: usize, first: usize, rows: &[u32]) -> ArrayRef {
+    let ranges = || rows.iter().map(|row| (*row as usize - first) * width..(*row as usize - first + 1) * width);
     let mut values = Vec::with_capacity(rows.len() * width);
     ranges().for_each(|range| values.extend_from_slice(&floats.values()[range]));
     let nulls = floats.nulls().map(|nulls| ranges().flatten().map(|at| nulls.is_valid(at)).collect::<NullBuffer>());
@@ -170,10 +175,7 @@ fn gather_vectors(floats: &Float32Array, width: usize, rows: &[u32]) -> ArrayRef
 }
 
 fn read_lists(ends: &EncodedColumn, elements: &Chunks, rows: &Range<usize>, selection: Option<&[u32]>) -> Result<Parts> {
-    let wanted = match selection {
-        None => 0..rows.len(),
-        Some(picked) => picked.first().zip(picked.last()).map_or(0..0, |(first, last)| *first as usize..*last as usize + 1),
-    };
+    let wanted = selected_range(rows.len(), selection);
     let (range, mut offsets) = read_offsets(ends, rows.start + wanted.start, wanted.len(), elements.count)?;
     let mut picked = None;
     if let Some(selection) = selection.filter(|selection| selection.len() < wanted.len()) {

@@ -5,10 +5,13 @@
 //! ```
 //! Value = base + packed value. The last block is filled up with zeros. The layout of a packed block is the kernels'.
 
+use std::ops::Range;
+
 use arrow::buffer::Buffer;
 
 use super::layout::Reader;
 use super::width::{PACKED, WORDS, width_max};
+use crate::disk::paged::Section;
 use stoa_kernels::bitpack::{self, Blocks, Directory, packed_block_bytes};
 use stoa_kernels::{elementwise, probe};
 
@@ -55,7 +58,18 @@ impl PackedBlocks {
             return Err(format!("invalid bit width {width}"));
         }
         let directory = Directory::new(&bases, &widths).ok_or("too many packed blocks")?;
-        Ok(PackedBlocks { data: reader.take(directory.bytes())?, directory })
+        Ok(PackedBlocks { data: reader.bulk(directory.bytes())?, directory })
+    }
+
+    /// Loads the blocks of a non-empty range of values.
+    pub(super) fn load(&self, source: &Section, values: Range<usize>) -> Result<(), String> {
+        let start = |block: usize| self.directory.blocks().get(block).map_or(self.data.len(), |block| block.start());
+        source.load(&self.data[start(values.start / PACKED)..start(values.end.div_ceil(PACKED))])
+    }
+
+    /// For ascending values: the last block whose base does not exceed a value, or else the first.
+    pub(super) fn block_of(&self, value: u64) -> usize {
+        self.directory.blocks().partition_point(|block| block.base <= value).saturating_sub(1)
     }
 
     /// The kernels for many blocks.

@@ -5,6 +5,7 @@ use stoa_kernels::{compare, elementwise, mask};
 
 use super::bitpacked::BitPacked;
 use super::body::Body;
+use super::loading::Used;
 use super::width::PACKED;
 use super::{EncodedColumn, bulk};
 use crate::{Error, Result};
@@ -37,7 +38,9 @@ impl PairFilter {
     /// Declines unless both columns are bit-packed, of one type, and their differences fit 64 bits.
     #[must_use]
     pub fn new(relation: Relation, [left, right]: [&EncodedColumn; 2]) -> Option<PairFilter> {
-        let (Body::BitPacked(a), Body::BitPacked(b)) = (&left.body, &right.body) else { return None };
+        let (Body::BitPacked(a), Body::BitPacked(b)) = (&left.opened().ok()?.body, &right.opened().ok()?.body) else {
+            return None;
+        };
         let highest = |body: &BitPacked| {
             let residual = (0..body.blocks.blocks()).map(|block| body.blocks.max(block)).max()?;
             i128::from(residual).checked_mul(body.frame.divisor.into())?.checked_add(body.frame.base)
@@ -51,13 +54,17 @@ impl PairFilter {
     /// # Errors
     /// [`Error::Invalid`] if the rows or the mask do not match the columns.
     pub fn apply(&self, columns: [&EncodedColumn; 2], first_row: usize, rows: usize, words: &mut [u64]) -> Result<()> {
+        let [left, right] = columns.map(|column| {
+            column.check_range(first_row, rows)?;
+            column.load(first_row..first_row + rows, Used::Mask(words))
+        });
+        let columns = [left?, right?];
         let is_aligned = first_row.is_multiple_of(PACKED) && words.len() == mask::words(rows);
         let (Body::BitPacked(left), Body::BitPacked(right), true) = (&columns[0].body, &columns[1].body, is_aligned) else {
             return Err(Error::Invalid(format!("cannot compare rows {first_row}+{rows} of two columns")));
         };
         mask::clear_tail(words, rows);
         for column in columns {
-            column.check_range(first_row, rows)?;
             column.nulls.retain(true, first_row, rows, words);
         }
         match self.distance {

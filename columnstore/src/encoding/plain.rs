@@ -7,6 +7,8 @@
 //! ```
 //! Reading whole ranges copies nothing: arrays point into the blob.
 
+use std::ops::Range;
+
 use arrow::array::BooleanArray;
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::buffer::{BooleanBuffer, Buffer, NullBuffer};
@@ -20,6 +22,7 @@ use super::single;
 use super::text::{self, Framing};
 use super::values::{damaged, fixed_array, text_array};
 use super::width::{PACKED, WORDS};
+use crate::disk::paged::Section;
 use crate::{Datum, Error, Result};
 
 /// A plain column.
@@ -91,16 +94,26 @@ impl Plain {
     pub(super) fn open(reader: &mut Reader, kind: Kind, rows: usize) -> std::result::Result<Self, String> {
         if let Some(width) = width(kind) {
             reader.align(64)?;
-            let values = reader.take(rows.checked_mul(width).ok_or("too many rows")?)?;
+            let bytes = rows.checked_mul(width).ok_or("too many rows")?;
+            // Unaligned values are copied now.
+            let values = if reader.is_aligned(width) { reader.bulk(bytes)? } else { reader.take(bytes)? };
             return Ok(Plain::Fixed(aligned(values, width), width));
         }
         if kind == Kind::Bool {
-            return Ok(Plain::Bits(BooleanBuffer::new(reader.take(rows.div_ceil(8))?, 0, rows)));
+            return Ok(Plain::Bits(BooleanBuffer::new(reader.bulk(rows.div_ceil(8))?, 0, rows)));
         }
         let framing = Framing::open(reader, rows)?;
-        let bytes = reader.rest();
-        framing.check(bytes.len())?;
+        let bytes = text::stored(reader)?;
         Ok(Plain::Text(framing, bytes))
+    }
+
+    /// Loads the bytes of some rows.
+    pub(super) fn load(&self, source: &Section, rows: Range<usize>) -> std::result::Result<(), String> {
+        match self {
+            Plain::Fixed(values, width) => source.load(&values[rows.start * width..rows.end * width]),
+            Plain::Bits(bits) => source.load(&bits.values()[rows.start / 8..rows.end.div_ceil(8)]),
+            Plain::Text(framing, bytes) => framing.load(source, bytes, rows),
+        }
     }
 
     /// Reads rows.

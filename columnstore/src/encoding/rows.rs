@@ -65,7 +65,7 @@ pub(crate) fn read_rows<'a>(types: impl Iterator<Item = &'a DataType>, bytes: &[
     let mut reader = Reader::new(Buffer::from_slice_ref(bytes));
     let rows = reader.u32().map_err(damaged)? as usize;
     let columns = types.map(|ty| read_column(ty, rows, &mut reader)).collect::<Result<_>>()?;
-    match reader.rest().len() {
+    match reader.rest().map_err(damaged)?.len() {
         0 => Ok(columns),
         more => Err(damaged(format!("{more} trailing bytes after the rows"))),
     }

@@ -43,7 +43,8 @@ impl Tabulation {
         prepared: &PreparedPredicate,
         words: &[u64],
     ) -> Option<&PreparedPredicate> {
-        let (Body::BitPacked(body), Condition::Function(_), Datum::Int(max)) = (&column.body, &prepared.condition, max) else {
+        let (Body::BitPacked(body), Condition::Function(_), Datum::Int(max)) = (&column.current().body, &prepared.condition, max)
+        else {
             return None;
         };
         if self.table.get().is_none() {

@@ -16,14 +16,15 @@ use super::layout::Reader;
 use super::packed::{self, PackedBlocks};
 use super::span::{BlockSpan, spans};
 use super::width::PACKED;
+use crate::disk::paged::Section;
 
-/// Lengths and starts, checked.
+/// Lengths and starts. Both are read in place, and checked on every use.
 #[derive(Debug)]
 pub(super) struct Framing {
     rows: usize,
     group: usize,
     lengths: PackedBlocks,
-    starts: Vec<u32>,
+    starts: Buffer,
 }
 
 /// Decoded strings: places in one buffer.
@@ -87,19 +88,22 @@ impl Framing {
             return Err(format!("invalid string group size {group}"));
         }
         let lengths = PackedBlocks::open(reader, rows)?;
-        let starts = reader.u32s(rows.div_ceil(group) + 1)?;
-        if !starts.is_sorted() {
-            return Err("string offsets are out of order".into());
-        }
+        let starts = reader.bulk(4 * (rows.div_ceil(group) + 1))?;
         Ok(Framing { rows, group, lengths, starts })
     }
 
-    /// Checks that all groups lie within the stored bytes.
-    pub(super) fn check(&self, stored: usize) -> Result<(), String> {
-        if u32::try_from(stored).is_err() || self.starts.last().is_some_and(|&end| end as usize > stored) {
-            return Err("strings out of bounds".into());
-        }
-        Ok(())
+    /// Loads the lengths, starts and stored bytes of the groups of some rows.
+    pub(super) fn load(&self, source: &Section, stored: &[u8], rows: Range<usize>) -> Result<(), String> {
+        let (first, end) = (rows.start / self.group, rows.end.div_ceil(self.group));
+        self.lengths.load(source, rows)?;
+        source.load(&self.starts[4 * first..4 * (end + 1)])?;
+        source.load(stored.get(self.start(first) as usize..self.start(end) as usize).ok_or(OUT_OF_BOUNDS)?)
+    }
+
+    /// The offset of a group's stored bytes.
+    #[inline]
+    fn start(&self, group: usize) -> u32 {
+        u32::from_le_bytes(self.starts.as_chunks().0[group])
     }
 
     /// The lengths.
@@ -107,9 +111,21 @@ impl Framing {
         &self.lengths
     }
 
-    /// The offset of each group's stored bytes and of their end; `None` unless groups have this many rows.
-    pub(super) fn starts(&self, group: usize) -> Option<&[u32]> {
-        (self.group == group).then_some(&self.starts[..])
+    /// The number of groups.
+    pub(super) fn groups(&self) -> usize {
+        self.rows.div_ceil(self.group)
+    }
+
+    /// Copies the offsets of a block's groups and of their end. `None` unless a full block fills `out`, and they ascend within `stored`.
+    pub(super) fn starts<'a>(&self, block: usize, stored: &[u8], out: &'a mut [u32]) -> Option<&'a [u32]> {
+        let groups = Some(out.len() - 1).filter(|groups| groups * self.group == PACKED)?;
+        let own = &self.starts.as_chunks::<4>().0[block * groups..];
+        let out = &mut out[..own.len().min(groups + 1)];
+        out.iter_mut().zip(own).for_each(|(to, from)| *to = u32::from_le_bytes(*from));
+        // Without an early exit, so that it vectorizes.
+        let fits = *out.last()? as usize <= stored.len();
+        let ascends = out.iter().zip(&out[1..]).fold(fits, |ascends, (a, b)| ascends & (a <= b));
+        ascends.then_some(&*out)
     }
 
     /// The decoded offset of each row in its block, padded with the block's length; `None` if that exceeds 32 bits.
@@ -130,6 +146,7 @@ impl Framing {
         selection: Option<&[u32]>,
     ) -> Result<Slices, String> {
         let Located { runs, places, .. } = self.locate(true, first_row, rows, selection)?;
+        check_runs(stored, &runs)?;
         if runs.iter().any(|run| run.stored.len() != run.length) {
             return Err("string lengths and offsets differ".into());
         }
@@ -152,6 +169,7 @@ impl Framing {
     /// The string of a row, of stored bytes that are not encoded.
     pub(super) fn one_in_place(&self, stored: &[u8], row: usize) -> Result<Vec<u8>, String> {
         let (run, own) = self.group_of(row)?;
+        check_runs(stored, std::slice::from_ref(&run))?;
         if run.stored.len() == run.length {
             Ok(stored[run.stored][own].to_vec())
         } else {
@@ -171,7 +189,7 @@ impl Framing {
         let first = group * self.group;
         let lengths = self.unpack(first / PACKED, first % PACKED, self.group.min(self.rows - first))?;
         let sum = |rows: usize| lengths[..rows].iter().map(|length| *length as usize).sum::<usize>();
-        let run = Run { stored: self.starts[group] as usize..self.starts[group + 1] as usize, length: sum(lengths.len()) };
+        let run = Run { stored: self.start(group) as usize..self.start(group + 1) as usize, length: sum(lengths.len()) };
         u32::try_from(run.length).map_err(|_| TOO_LONG)?;
         Ok((run, sum(row - first)..sum(row - first + 1)))
     }
@@ -194,7 +212,7 @@ impl Framing {
     fn locate_block(&self, block: usize, located: &mut Located) -> Result<(), String> {
         let lengths = &self.unpack(block, 0, PACKED)?[..];
         let groups = PACKED / self.group;
-        located.add(self.starts[block * groups], self.starts[(block + 1) * groups], |start, places| {
+        located.add(self.start(block * groups), self.start((block + 1) * groups), |start, places| {
             let mut end = start as u32;
             places.extend(lengths.iter().map(move |&length| {
                 let at = end;
@@ -217,18 +235,19 @@ impl Framing {
         offsets.resize(unpacked.len(), 0);
         let (from, offsets) = (unpacked.start, &mut offsets[..unpacked.len()]);
         let lengths = &self.unpack(span.block, from, unpacked.len())?[..];
-        let starts = &self.starts[(span.block * PACKED) >> bits..];
+        let starts = &self.starts.as_chunks::<4>().0[(span.block * PACKED) >> bits..];
+        let start_of = |group: usize| u32::from_le_bytes(starts[group]);
         let is_sparse = wanted.len() * 4 < rows_of(&around).len() * 3 && {
             distinct_groups(wanted, bits, groups);
-            let cost = groups.iter().map(|&group| (starts[group + 1] - starts[group]) as usize + RUN_COST);
-            cost.sum::<usize>() < (starts[around.end] - starts[around.start]) as usize + rows_of(&around).len()
+            let cost = groups.iter().map(|&group| start_of(group + 1).wrapping_sub(start_of(group)) as usize + RUN_COST);
+            cost.sum::<usize>() < start_of(around.end).wrapping_sub(start_of(around.start)) as usize + rows_of(&around).len()
         };
         let (firsts, count) = if is_sparse { (&groups[..], 1) } else { (std::slice::from_ref(&around.start), around.len()) };
         located.runs.reserve(firsts.len());
         for &first in firsts {
             let rows = rows_of(&(first..first + count));
             let rows = rows.start - from..rows.end - from;
-            located.add(starts[first], starts[first + count], |start, _| {
+            located.add(start_of(first), start_of(first + count), |start, _| {
                 prefix_sums(start, &lengths[rows.clone()], &mut offsets[rows])
             });
         }
@@ -278,7 +297,19 @@ fn prefix_sums(mut end: usize, lengths: &[u32], offsets: &mut [u32]) -> usize {
     end
 }
 
+/// Checks that runs ascend within the stored bytes.
+fn check_runs(stored: &[u8], runs: &[Run]) -> Result<(), String> {
+    let follows = |end: usize, Run { stored: own, .. }: &Run| (end..=own.end).contains(&own.start).then_some(own.end);
+    if runs.iter().try_fold(0, follows).is_some_and(|end| end <= stored.len()) { Ok(()) } else { Err(OUT_OF_BOUNDS.into()) }
+}
+
+/// The stored bytes, which are the rest of the blob.
+pub(super) fn stored(reader: &mut Reader) -> Result<Buffer, String> {
+    Some(reader.rest()?).filter(|stored| u32::try_from(stored.len()).is_ok()).ok_or_else(|| OUT_OF_BOUNDS.into())
+}
+
 fn decode_checked(store: &impl Store, stored: &[u8], runs: &[Run], length: usize) -> Result<Vec<u8>, String> {
+    check_runs(stored, runs)?;
     let decoded = store.decode(stored, runs, length)?;
     if decoded.len() == length { Ok(decoded) } else { Err("decoded string length mismatch".into()) }
 }
@@ -288,5 +319,6 @@ const FEW: usize = 16;
 /// A separate run costs as much as decoding this many stored bytes.
 const RUN_COST: usize = 40;
 
+const OUT_OF_BOUNDS: &str = "strings out of bounds";
 /// The error of a read that is too large for one array.
 const TOO_LONG: &str = "more than 4 GiB of strings at once";

@@ -17,6 +17,7 @@ use super::values::damaged;
 use super::width::{PACKED, WORDS};
 use super::{EncodedColumn, PreparedPredicate};
 use crate::Result;
+use crate::disk::paged::Section;
 use crate::predicate::{Candidate, LikePattern, TextFilter, TextTest};
 
 /// Each value or pattern needs a search of its own.
@@ -78,17 +79,18 @@ impl TextPlan {
         }
     }
 
-    fn plan_searches(&self, column: &Fsst) -> Option<Searches> {
+    fn plan_searches(&self, column: &Fsst, source: &Section) -> Option<Searches> {
         let alternatives: Vec<(Vec<&[u8]>, bool)> = match &self.filter.test {
             TextTest::OneOf(values) => values.iter().take(MAX_ALTERNATIVES + 1).map(|value| (vec![&value[..]], false)).collect(),
             TextTest::Like(patterns) => patterns.iter().map(|own| (own.needles().collect(), own.ignores_case)).collect(),
         };
-        let (stored, starts) = (column.stored(), column.framing().starts(GROUP)?);
+        let (stored, groups) = (column.stored(), column.framing().groups());
         if !(1..=MAX_ALTERNATIVES.min(stored.len() / MIN_STORED)).contains(&alternatives.len()) || !Fingerprint::is_vectorized() {
             return None;
         }
-        let sample = stored.chunks_exact(stored.len() / 16).map(|part| &part[..512]).collect::<Vec<_>>().concat();
-        let (symbols, group_bytes) = (column.symbols(), stored.len() as f64 / starts.len() as f64);
+        let sample = stored.chunks_exact(stored.len() / 16).map(|part| &part[..512]);
+        let sample = sample.map(|part| source.load(part).ok().map(|()| part)).collect::<Option<Vec<_>>>()?.concat();
+        let (symbols, group_bytes) = (column.symbols(), stored.len() as f64 / groups as f64);
         let mut all = vec![];
         for (needles, ignores_case) in &alternatives {
             let mut longest: Vec<usize> = (0..needles.len()).collect();
@@ -122,12 +124,15 @@ impl TextPlan {
     }
 
     /// Clears rows of a block whose codes rule out a match. Returns whether all others match.
-    fn search_codes(&self, column: &Fsst, block: usize, hits: &mut [u64; WORDS], marks: &mut Marks) -> bool {
+    fn search_codes(&self, column: &Fsst, source: &Section, block: usize, hits: &mut [u64; WORDS], marks: &mut Marks) -> bool {
         const GROUPS: usize = PACKED / GROUP;
         let (rows, stored) = (popcount(hits), column.stored());
-        let Some(starts) = column.framing().starts(GROUP).filter(|_| rows >= MIN_ROWS) else { return false };
-        let starts = &starts[block * GROUPS..starts.len().min((block + 1) * GROUPS + 1)];
-        match self.searches.get_or_init(|| self.plan_searches(column)) {
+        if rows < MIN_ROWS {
+            return false;
+        }
+        let mut starts = [0; GROUPS + 1];
+        let Some(starts) = column.framing().starts(block, stored, &mut starts) else { return false };
+        match self.searches.get_or_init(|| self.plan_searches(column, source)) {
             Some(Searches::Rows(matchers)) if rows >= MIN_ROWS * matchers.len() => {
                 let (mut open, offsets) = (*hits, || column.framing().offsets(block));
                 if matchers.iter().all(|own| own.clear_matches((stored, starts), offsets, marks, &mut open).is_some()) {
@@ -225,7 +230,7 @@ impl EncodedColumn {
         framing.lengths().range(block, plan.lengths.0, plan.lengths.1, &mut fitting);
         hits.iter_mut().zip(fitting).for_each(|(hits, fitting)| *hits &= fitting);
         if let Body::Fsst(column) = &self.body
-            && plan.search_codes(column, block, hits, marks)
+            && plan.search_codes(column, &self.loading.source, block, hits, marks)
         {
             return Ok(plan.filter.test.is_exact());
         }

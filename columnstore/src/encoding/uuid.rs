@@ -4,6 +4,8 @@
 //! uuid = [[u8; 16]; rows]              zeros for NULL
 //! ```
 
+use std::ops::Range;
+
 use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::buffer::Buffer;
 use stoa_kernels::elementwise;
@@ -64,7 +66,12 @@ impl Uuids {
         if rows > u32::MAX as usize / TEXT {
             return Err("too many rows".into());
         }
-        reader.take(rows * 16).map(Uuids)
+        reader.bulk(rows * 16).map(Uuids)
+    }
+
+    /// The bytes of some rows.
+    pub(super) fn bytes(&self, rows: Range<usize>) -> &[u8] {
+        self.0.as_chunks::<16>().0[rows].as_flattened()
     }
 
     /// The text of a row.

@@ -16,11 +16,12 @@
 use std::sync::OnceLock;
 
 use arrow::array::{Array, ArrayRef, UInt32Array};
-use arrow::buffer::Buffer;
 use arrow::datatypes::DataType;
 use roaring::RoaringBitmap;
 
 use super::summary::{Codes, NULL_CODE};
+use crate::cache::Charged;
+use crate::disk::paged::Section;
 use crate::encoding::{Encoded, EncodedColumn, Encoding, encode};
 use crate::{Error, Predicate, Result};
 
@@ -35,6 +36,7 @@ const SELECTIVITY: u64 = 32;
 
 const HEADER: usize = 16;
 const ENTRY: usize = 8;
+const INDEX_MISMATCH: &str = "its bitmap index does not match its checksum";
 
 /// The size that the bitmaps of these codes will have, without building them. A Roaring container of 2^16 rows holds a value's rows
 /// as an array (2 bytes a row), as runs (4 bytes a run) or as bits (8 KiB).
@@ -102,14 +104,17 @@ fn codes_are_true(array: &ArrayRef, values: &ArrayRef, codes: &Codes) -> Result<
     Ok(differs.true_count() == 0)
 }
 
+/// `None` if the bitmap is invalid: the index then declines, and the column itself answers.
+type LazyBitmap = OnceLock<Option<Charged<RoaringBitmap>>>;
+
 /// An index, read in place; bitmaps are decoded on first use.
 pub struct ValueIndex {
     values: EncodedColumn,
     rows: Vec<u32>,
-    bytes: Buffer,
+    bytes: Section,
     /// Where each bitmap starts and ends.
     places: Vec<(usize, usize)>,
-    bitmaps: OnceLock<Option<Vec<RoaringBitmap>>>,
+    bitmaps: Charged<Vec<LazyBitmap>>,
 }
 
 /// The values that pass a predicate.
@@ -118,12 +123,14 @@ pub(crate) struct PassingValues(Vec<usize>);
 
 impl ValueIndex {
     /// Checks the bytes of an index over `column_rows` rows of type `ty`.
-    pub(crate) fn open(bytes: Buffer, ty: &DataType, column_rows: usize) -> std::result::Result<ValueIndex, String> {
+    pub(crate) fn open(bytes: Section, ty: &DataType, column_rows: usize) -> std::result::Result<ValueIndex, String> {
         let damaged = || "bitmap index is truncated".to_string();
         let number = |at: usize| -> Option<usize> {
             let bytes = bytes.get(at..at.checked_add(4)?)?;
             Some(u32::from_le_bytes(bytes.try_into().ok()?) as usize)
         };
+        let load = |end: usize| bytes.load(bytes.get(..end).ok_or_else(damaged)?).map_err(|_| INDEX_MISMATCH.to_string());
+        load(HEADER)?;
         let count = number(0).ok_or_else(damaged)?;
         let encoded_bytes = number(8).ok_or_else(damaged)?;
         if count == 0 || count > column_rows || bytes.len() < HEADER + count * ENTRY {
@@ -132,6 +139,7 @@ impl ValueIndex {
         let encoding = bytes.get(4).and_then(|tag| Encoding::from_tag(*tag)).ok_or("bitmap index has an unknown encoding")?;
         let values_at = (HEADER + count * ENTRY).next_multiple_of(64);
         let mut at = values_at + encoded_bytes;
+        load(at)?;
         let (mut rows, mut places) = (Vec::with_capacity(count), Vec::with_capacity(count));
         let mut total = 0u64;
         for i in 0..count {
@@ -146,7 +154,8 @@ impl ValueIndex {
             return Err("bitmap index has a wrong length".into());
         }
         let values = EncodedColumn::open(encoding, ty, count, bytes.slice_with_length(values_at, encoded_bytes))?;
-        Ok(ValueIndex { values, rows, bytes, places, bitmaps: OnceLock::new() })
+        let bitmaps = Charged::new((0..count).map(|_| OnceLock::new()).collect(), count * size_of::<LazyBitmap>());
+        Ok(ValueIndex { values, rows, bytes, places, bitmaps })
     }
 
     /// Number of distinct values.
@@ -179,29 +188,31 @@ impl ValueIndex {
         let passing: Vec<usize> = self.passing_values(predicate)?.collect();
         let count: u64 = passing.iter().map(|i| u64::from(self.rows[*i])).sum();
         let few = count * SELECTIVITY <= column_rows as u64;
-        Ok((few && self.bitmaps().is_some()).then_some(PassingValues(passing)))
+        Ok((few && self.bitmaps(passing.iter().copied())?.is_some()).then_some(PassingValues(passing)))
     }
 
-    fn bitmaps(&self) -> Option<&Vec<RoaringBitmap>> {
-        self.bitmaps.get_or_init(|| self.decode()).as_ref()
+    fn bitmaps(&self, values: impl Iterator<Item = usize>) -> Result<Option<Vec<&RoaringBitmap>>> {
+        values.map(|value| self.bitmap(value)).collect()
     }
 
     /// `mask` keeps the rows of `first_row..first_row + rows` that have one of the values.
-    pub(crate) fn filter(&self, values: &PassingValues, first_row: usize, rows: usize, mask: &mut [u64]) {
+    pub(crate) fn filter(&self, values: &PassingValues, first_row: usize, rows: usize, mask: &mut [u64]) -> Result<()> {
         let mut passing = vec![0u64; mask.len()];
-        for bitmap in self.bitmaps().into_iter().flat_map(|all| values.0.iter().filter_map(|i| all.get(*i))) {
+        for value in &values.0 {
+            let bitmap = self.bitmap(*value)?.ok_or_else(|| Error::Invalid("a bitmap index changed while it was read".into()))?;
             for row in bitmap.range(first_row as u32..(first_row + rows) as u32) {
                 let i = row as usize - first_row;
                 passing[i / 64] |= 1 << (i % 64);
             }
         }
         mask.iter_mut().zip(passing).for_each(|(word, passing)| *word &= passing);
+        Ok(())
     }
 
     /// Refuses an index that is not that of the column's values.
     pub(crate) fn check(&self, column: &ArrayRef) -> Result<()> {
         let differs = || Error::Invalid("the bitmap index differs from the values".into());
-        let bitmaps = self.bitmaps().ok_or_else(differs)?;
+        let bitmaps = self.bitmaps(0..self.values())?.ok_or_else(differs)?;
         let mut codes: Vec<Option<u32>> = vec![None; column.len()];
         for (code, bitmap) in (0u32..).zip(bitmaps) {
             for row in bitmap {
@@ -216,15 +227,15 @@ impl ValueIndex {
         if different.true_count() == 0 { Ok(()) } else { Err(differs()) }
     }
 
-    /// `None` if a bitmap cannot be read: the index then declines and the column itself answers.
-    fn decode(&self) -> Option<Vec<RoaringBitmap>> {
-        self.places
-            .iter()
-            .zip(&self.rows)
-            .map(|(place, rows)| {
-                let bitmap = RoaringBitmap::deserialize_from(self.bytes.get(place.0..place.1)?).ok()?;
-                (bitmap.len() == u64::from(*rows)).then_some(bitmap)
-            })
-            .collect()
+    fn bitmap(&self, value: usize) -> Result<Option<&RoaringBitmap>> {
+        if let Some(known) = self.bitmaps[value].get() {
+            return Ok(known.as_deref());
+        }
+        let (start, end) = self.places[value];
+        let part = self.bytes.part(start, end - start);
+        let bytes = if part.load(&part).is_ok() { part.slice(0) } else { part.repair(INDEX_MISMATCH)? };
+        let bitmap =
+            RoaringBitmap::deserialize_from(bytes.as_slice()).ok().filter(|own| own.len() == u64::from(self.rows[value]));
+        Ok(self.bitmaps[value].get_or_init(|| bitmap.map(|bitmap| Charged::new(bitmap, bytes.len()))).as_deref())
     }
 }

@@ -74,7 +74,8 @@ pub(crate) fn build_segment(
         .collect();
     let mut writer = SegmentWriter::create(disk, path)?;
     let footers: Vec<_> = built.into_iter().map(|column| write_column(&mut writer, column?)).collect::<Result<_>>()?;
-    let (buffered, written) = writer.finish(&encode_footer(columns.first().map_or(0, |c| c.len()), &footers))?;
+    let footer = encode_footer(columns.first().map_or(0, |c| c.len()), &footers, &writer.page_checksums);
+    let (buffered, written) = writer.finish(&footer)?;
     let file = buffered.into_inner().map_err(crate::error::io_error(path))?;
     Ok(BuiltSegment { file: file.0, written, version: required_version(&footers) })
 }

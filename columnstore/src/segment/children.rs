@@ -26,7 +26,10 @@ impl Segment {
     pub fn child(&self, ordinal: usize, path: &[usize]) -> Result<&Column> {
         Ok(match self.shared(ordinal, path)? {
             Shared::Heap(column) => column.as_ref(),
-            Shared::Cached(column, slot) => slot.borrowed.get_or_init(|| column).as_ref(),
+            Shared::Cached(column, slot) => {
+                column.encoded().load_all()?;
+                slot.borrowed.get_or_init(|| column).as_ref()
+            }
         })
     }
 

@@ -6,8 +6,9 @@ use std::sync::{Arc, OnceLock};
 use arrow::array::ArrayRef;
 use arrow::buffer::Buffer;
 
-use super::file::{Blob, SegmentFile};
+use super::file::{Blob, Repairs, SegmentFile};
 use super::footer::ColumnFooter;
+use crate::disk::paged::Section;
 use crate::encoding::shredded::Schema;
 use crate::encoding::{EncodedColumn, PreparedPredicate, Tabulation};
 use crate::index::bitmap_index::{PassingValues, ValueIndex};
@@ -20,7 +21,7 @@ const BLOCK_WORDS: usize = BLOCK_ROWS / 64;
 /// Blocks to be filtered are handled in one call if at most this many rows are between them, none of which is selected.
 const GAP: usize = 8 * BLOCK_ROWS;
 
-/// A column of a segment. Its bytes were checked against their checksum when it was opened.
+/// A column of a segment. Each page of it is verified on first use.
 pub struct Column {
     pub(super) encoded: Arc<EncodedColumn>,
     /// The decoded rows, if this is the schema child of a shredded column.
@@ -108,23 +109,34 @@ impl PreparedFilter {
 
 impl Column {
     /// Checks and opens the blobs of a column; `Err` describes the damage.
-    pub(crate) fn open(file: &SegmentFile, footer: &ColumnFooter, children: &[&Column]) -> std::result::Result<Column, String> {
-        let data = file.blob(footer.data, "its data")?;
+    pub(crate) fn open(
+        file: &SegmentFile,
+        footer: &ColumnFooter,
+        children: &[&Column],
+        repairs: Repairs<'_>,
+    ) -> std::result::Result<Column, String> {
+        let data = file.section(footer.data, "its data", repairs)?;
         let optional = |blob: Blob, what| (blob.length > 0).then(|| file.blob(blob, what)).transpose();
         let zones = optional(footer.block_zones, "its block zones")?;
-        Column::from_blobs(footer, children, data, zones, optional(footer.bitmap_index, "its bitmap index")?)
+        let index = (footer.bitmap_index.length > 0).then(|| file.section(footer.bitmap_index, "its bitmap index", repairs));
+        Column::from_blobs(footer, children, data, zones, index.transpose()?)
     }
 
     /// Opens a column from its data, block zone maps and bitmap index.
     pub(super) fn from_blobs(
         footer: &ColumnFooter,
         children: &[&Column],
-        data: Buffer,
+        data: impl Into<Section>,
         zones: Option<Buffer>,
-        index: Option<Buffer>,
+        index: Option<Section>,
     ) -> std::result::Result<Column, String> {
         let (rows, children) = (footer.zone.rows as usize, children.iter().map(|child| Arc::clone(&child.encoded)).collect());
-        let encoded = Arc::new(EncodedColumn::open_parent(footer.encoding, &footer.ty, rows, data, children)?);
+        let data: Section = data.into();
+        let encoded = Arc::new(if data.is_lazy() && footer.data.pages.is_some() && footer.children.is_empty() {
+            EncodedColumn::unopened(footer.encoding, &footer.ty, (rows, footer.zone.nulls as usize), data)?
+        } else {
+            EncodedColumn::open_parent(footer.encoding, &footer.ty, rows, data, children)?
+        });
         let zone = footer.zone.clone();
         let mut space = KeySpace::of_zone(domain(&footer.ty), &zone);
         let blocks = if let Some(zones) = zones {
@@ -280,7 +292,7 @@ impl Column {
             FilterMethod::Index(values) => {
                 counters.bitmap_index_used += blocks;
                 if let Some(index) = &self.index {
-                    index.filter(values, first, rows, mask);
+                    index.filter(values, first, rows, mask)?;
                 }
                 Ok(())
             }

@@ -1,14 +1,19 @@
 //! The bytes of a segment file: header, blobs, footer, trailer; see docs/development/format.md.
 
+use std::collections::BTreeMap;
 use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use arrow::buffer::Buffer;
+use parking_lot::Mutex;
 
 use super::FileFingerprint;
 use super::aligned::AlignedWriter;
 use crate::Result;
 use crate::checksum::checksum;
+use crate::disk::paged::{PAGE_BYTES, PagedBlob, Repair, Section, page_checksum_bytes, page_checksums};
 use crate::disk::{Disk, DiskFile, FileBytes};
 use crate::error::{corrupt, io_error};
 
@@ -29,7 +34,18 @@ pub(crate) struct Blob {
     pub(crate) offset: u64,
     pub(crate) length: u64,
     pub(crate) checksum: u64,
+    /// The position of its page checksums in the footer, or before that is written, in [`SegmentWriter::page_checksums`].
+    pub(crate) pages: Option<u32>,
 }
+
+impl Blob {
+    pub(super) fn page_checksums(self) -> Option<Range<usize>> {
+        self.pages.map(|start| start as usize..start as usize + page_checksum_bytes(self.length))
+    }
+}
+
+/// Provides the repair of a blob that is verified lazily. Without one, the blob is verified when it is opened.
+pub(crate) type Repairs<'a> = Option<&'a dyn Fn(Blob) -> Repair>;
 
 /// A file of a disk as a [`Write`].
 pub(crate) struct Appending(pub(crate) Box<dyn DiskFile>);
@@ -50,6 +66,7 @@ pub(crate) struct SegmentWriter<W: Write> {
     path: PathBuf,
     to: W,
     position: u64,
+    pub(super) page_checksums: Vec<u8>,
 }
 
 impl SegmentWriter<AlignedWriter<Appending>> {
@@ -62,7 +79,7 @@ impl SegmentWriter<AlignedWriter<Appending>> {
 impl<W: Write> SegmentWriter<W> {
     /// A writer that names `path` in its errors.
     pub(crate) fn new(path: &Path, to: W) -> Result<Self> {
-        let mut writer = SegmentWriter { path: path.to_path_buf(), to, position: 0 };
+        let mut writer = SegmentWriter { path: path.to_path_buf(), to, position: 0, page_checksums: Vec::new() };
         let mut header = MAGIC.to_vec();
         header.extend(SEGMENT_VERSION.to_le_bytes());
         header.resize(HEADER, 0);
@@ -84,7 +101,11 @@ impl<W: Write> SegmentWriter<W> {
         self.align()?;
         let offset = self.position;
         self.write(bytes)?;
-        Ok(Blob { offset, length: bytes.len() as u64, checksum: checksum(bytes) })
+        let pages = (bytes.len() > PAGE_BYTES).then_some(self.page_checksums.len() as u32);
+        if pages.is_some() {
+            self.page_checksums.extend(page_checksums(bytes));
+        }
+        Ok(Blob { offset, length: bytes.len() as u64, checksum: checksum(bytes), pages })
     }
 
     fn align(&mut self) -> Result<()> {
@@ -113,6 +134,8 @@ pub(crate) struct SegmentFile {
     file: FileBytes,
     footer: (usize, usize),
     fingerprint: FileFingerprint,
+    /// The blobs that were used, by their offset. They outlive cached columns, so a page is verified only once.
+    blobs: Mutex<BTreeMap<u64, Arc<PagedBlob>>>,
 }
 
 impl SegmentFile {
@@ -122,13 +145,18 @@ impl SegmentFile {
         if length != expected.length || length < (HEADER + TRAILER) as u64 {
             return Err(corrupt(path, &format!("it has {length} bytes instead of {}", expected.length)));
         }
-        let ends = check_ends(&file.bytes, expected);
+        let ends = check_ends(&file, expected);
         file.check(path, &(0..length), 0)?;
-        Ok(SegmentFile { footer: ends.map_err(|what| corrupt(path, &what))?, file, fingerprint: expected })
+        Ok(SegmentFile {
+            footer: ends.map_err(|what| corrupt(path, &what))?,
+            file,
+            fingerprint: expected,
+            blobs: Mutex::default(),
+        })
     }
 
     /// [`crate::Error::Io`] if the disk could not read some of these bytes.
-    pub(crate) fn check(&self, path: &Path, extent: &std::ops::Range<u64>) -> Result<()> {
+    pub(crate) fn check(&self, path: &Path, extent: &Range<u64>) -> Result<()> {
         self.file.check(path, extent, 0)
     }
 
@@ -148,7 +176,7 @@ impl SegmentFile {
     /// Verifies every byte: the ends, the blobs of each column, and the zeros between them.
     pub(crate) fn verify(&self, columns: impl Iterator<Item = Vec<Blob>>) -> std::result::Result<(), String> {
         let bytes = self.bytes();
-        check_ends(bytes, self.fingerprint)?;
+        check_ends(&self.file, self.fingerprint)?;
         let padding = |start: usize, end: usize| match bytes.get(start..end).unwrap_or_default().iter().position(|b| *b != 0) {
             Some(at) => Err(format!("its padding at byte {} is not zero", start + at)),
             None => Ok(()),
@@ -156,7 +184,10 @@ impl SegmentFile {
         let mut end = MAGIC.len() + size_of_val(&SEGMENT_VERSION);
         for (number, blobs) in (1..).zip(columns) {
             for blob in blobs.into_iter().filter(|blob| blob.length > 0) {
-                self.blob(blob, &format!("column {number}"))?;
+                let what = format!("column {number}");
+                if !self.paged(blob, &what)?.verify() {
+                    return Err(mismatch(&what));
+                }
                 padding(end, blob.offset as usize)?;
                 end = (blob.offset + blob.length) as usize;
             }
@@ -171,6 +202,24 @@ impl SegmentFile {
 
     /// A blob, after its place and checksum are checked.
     pub(crate) fn blob(&self, blob: Blob, what: &str) -> std::result::Result<Buffer, String> {
+        self.paged(blob, what)?.load_all().ok_or_else(|| mismatch(what))
+    }
+
+    /// A blob whose pages are verified on first use, if it has several.
+    pub(crate) fn section(&self, blob: Blob, what: &str, repairs: Repairs<'_>) -> std::result::Result<Section, String> {
+        match repairs.filter(|_| blob.length > PAGE_BYTES as u64) {
+            Some(repair) => Ok(Section::lazy(self.paged(blob, what)?, repair(blob))),
+            None => self.blob(blob, what).map(Section::from),
+        }
+    }
+
+    /// Whether bytes of a blob have changed since they were verified.
+    pub(crate) fn has_changed(&self, blob: Blob) -> bool {
+        let used = self.blobs.lock().get(&blob.offset).cloned();
+        used.is_some_and(|blob| blob.has_changed())
+    }
+
+    fn paged(&self, blob: Blob, what: &str) -> std::result::Result<Arc<PagedBlob>, String> {
         let wrong = || format!("{what} lies outside of the file");
         let start = usize::try_from(blob.offset).map_err(|_| wrong())?;
         let length = usize::try_from(blob.length).map_err(|_| wrong())?;
@@ -178,11 +227,16 @@ impl SegmentFile {
         if !start.is_multiple_of(ALIGNMENT) {
             return Err(format!("{what} is not aligned"));
         }
-        if checksum(&self.file.bytes[start..end]) != blob.checksum {
-            return Err(format!("{what} does not match its checksum"));
-        }
-        Ok(self.file.bytes.slice_with_length(start, length))
+        let new = || {
+            let pages = blob.page_checksums().map(|at| self.file.bytes.slice_with_length(self.footer.0 + at.start, at.len()));
+            Arc::new(PagedBlob::new(&self.file, start..end, blob.checksum, pages))
+        };
+        Ok(Arc::clone(self.blobs.lock().entry(blob.offset).or_insert_with(new)))
     }
+}
+
+fn mismatch(what: &str) -> String {
+    format!("{what} does not match its checksum")
 }
 
 /// The fingerprint that a file has according to its trailer.
@@ -203,8 +257,11 @@ impl FileFingerprint {
 }
 
 /// The start and end of the footer.
-fn check_ends(bytes: &[u8], expected: FileFingerprint) -> std::result::Result<(usize, usize), String> {
+fn check_ends(file: &FileBytes, expected: FileFingerprint) -> std::result::Result<(usize, usize), String> {
+    let bytes = file.bytes.as_slice();
     let (header, trailer) = (&bytes[..HEADER], &bytes[bytes.len() - TRAILER..]);
+    file.prefetch(header);
+    file.prefetch(trailer);
     let number = |at: usize| trailer[at..at + 8].try_into().map_or(0, u64::from_le_bytes);
     if header[..8] != MAGIC || trailer[24..] != END_MAGIC {
         return Err("it is not a segment file".into());
@@ -216,6 +273,7 @@ fn check_ends(bytes: &[u8], expected: FileFingerprint) -> std::result::Result<(u
     let end = bytes.len() - TRAILER;
     let start = usize::try_from(number(0)).ok().and_then(|length| end.checked_sub(length)).filter(|start| *start >= HEADER);
     let start = start.ok_or("its footer has a wrong length")?;
+    file.prefetch(&bytes[start..end]);
     if number(8) != expected.footer_checksum || checksum(&bytes[start..end]) != expected.footer_checksum {
         return Err("its footer does not match its checksum".into());
     }

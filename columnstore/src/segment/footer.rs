@@ -6,6 +6,7 @@ use stoa_schema::segment_capnp::{blob, bounds, column, segment_footer};
 
 use super::file::Blob;
 use crate::Datum;
+use crate::disk::paged::{offset_in, page_checksum_bytes};
 use crate::encoding::Encoding;
 use crate::index::frequent::Frequent;
 use crate::index::sketch::Sketch;
@@ -62,22 +63,27 @@ pub(crate) fn required_version(columns: &[ColumnFooter]) -> u32 {
 }
 
 /// The footer's bytes.
-pub(crate) fn encode_footer(rows: usize, columns: &[ColumnFooter]) -> Vec<u8> {
+pub(crate) fn encode_footer(rows: usize, columns: &[ColumnFooter], page_checksums: &[u8]) -> Vec<u8> {
     let mut message = Builder::new_default();
     let mut footer = message.init_root::<segment_footer::Builder<'_>>();
     footer.set_rows(rows as u64);
-    write_columns(columns, rows as u64, footer.init_columns(columns.len() as u32));
+    write_columns(columns, rows as u64, page_checksums, footer.init_columns(columns.len() as u32));
     capnp::serialize::write_message_to_words(&message)
 }
 
-fn write_columns(columns: &[ColumnFooter], rows: u64, mut list: capnp::struct_list::Builder<'_, column::Owned>) {
+fn write_columns(
+    columns: &[ColumnFooter],
+    rows: u64,
+    page_checksums: &[u8],
+    mut list: capnp::struct_list::Builder<'_, column::Owned>,
+) {
     for (i, from) in columns.iter().enumerate() {
         let mut to = list.reborrow().get(i as u32);
         write_type(&from.ty, to.reborrow().init_type());
         to.set_encoding(from.encoding as u8);
-        write_blob(from.data, to.reborrow().init_data());
-        write_blob(from.block_zones, to.reborrow().init_block_zones());
-        write_blob(from.bitmap_index, to.reborrow().init_bitmap_index());
+        write_blob(from.data, page_checksums, to.reborrow().init_data());
+        write_blob(from.block_zones, page_checksums, to.reborrow().init_block_zones());
+        write_blob(from.bitmap_index, page_checksums, to.reborrow().init_bitmap_index());
         to.set_nulls(from.zone.nulls);
         write_bounds(&from.zone, to.reborrow().init_bounds());
         to.set_distinct(from.distinct);
@@ -87,15 +93,18 @@ fn write_columns(columns: &[ColumnFooter], rows: u64, mut list: capnp::struct_li
         to.set_raw_bytes(from.raw_bytes);
         to.set_rows(if from.zone.rows == rows { 0 } else { from.zone.rows as u32 });
         if !from.children.is_empty() {
-            write_columns(&from.children, from.zone.rows, to.init_children(from.children.len() as u32));
+            write_columns(&from.children, from.zone.rows, page_checksums, to.init_children(from.children.len() as u32));
         }
     }
 }
 
-fn write_blob(from: Blob, mut to: blob::Builder<'_>) {
+fn write_blob(from: Blob, page_checksums: &[u8], mut to: blob::Builder<'_>) {
     to.set_offset(from.offset);
     to.set_length(from.length);
     to.set_checksum(from.checksum);
+    if let Some(own) = from.page_checksums() {
+        to.set_pages(&page_checksums[own]);
+    }
 }
 
 fn write_bounds(zone: &Zone, mut to: bounds::Builder<'_>) {
@@ -131,16 +140,18 @@ pub(crate) fn decode_footer(bytes: &[u8]) -> Result<(u64, Vec<ColumnFooter>), St
     let damaged = |e: capnp::Error| format!("its footer cannot be read ({e})");
     let mut options = ReaderOptions::new();
     options.traversal_limit_in_words(Some(bytes.len().saturating_mul(2))).nesting_limit(2 * MAX_DEPTH as i32);
-    let message = capnp::serialize::read_message(bytes, options).map_err(damaged)?;
+    // The bytes may be mapped, so a copy is parsed. Positions in it are those in the footer.
+    let bytes = arrow::buffer::Buffer::from_slice_ref(bytes);
+    let message = capnp::serialize::read_message_from_flat_slice(&mut bytes.as_slice(), options).map_err(damaged)?;
     let footer = message.get_root::<segment_footer::Reader<'_>>().map_err(damaged)?;
     let rows = footer.get_rows();
     let columns = footer.get_columns().map_err(damaged)?;
-    let read = columns.iter().map(|c| read_column(c, rows).map_err(damaged)?);
+    let read = columns.iter().map(|c| read_column(c, rows, &bytes).map_err(damaged)?);
     Ok((rows, read.collect::<Result<_, String>>()?))
 }
 
 /// The outer error is the message's, the inner one the content's.
-fn read_column(from: column::Reader<'_>, rows: u64) -> capnp::Result<Result<ColumnFooter, String>> {
+fn read_column(from: column::Reader<'_>, rows: u64, footer: &[u8]) -> capnp::Result<Result<ColumnFooter, String>> {
     let Some(encoding) = Encoding::from_tag(from.get_encoding()) else {
         return Ok(Err(format!("unknown encoding {}", from.get_encoding())));
     };
@@ -158,7 +169,7 @@ fn read_column(from: column::Reader<'_>, rows: u64) -> capnp::Result<Result<Colu
     let mut children = Vec::new();
     for child in from.get_children()? {
         let rows = if child.get_rows() == 0 { rows } else { child.get_rows().into() };
-        match read_column(child, rows)? {
+        match read_column(child, rows, footer)? {
             _ if rows > crate::MAX_SEGMENT_ROWS as u64 => return Ok(Err(format!("a child column of {rows} rows"))),
             Ok(child) => children.push(child),
             Err(what) => return Ok(Err(what)),
@@ -167,9 +178,9 @@ fn read_column(from: column::Reader<'_>, rows: u64) -> capnp::Result<Result<Colu
     Ok(Ok(ColumnFooter {
         ty,
         encoding,
-        data: read_blob(from.get_data()?),
-        block_zones: read_blob(from.get_block_zones()?),
-        bitmap_index: read_blob(from.get_bitmap_index()?),
+        data: read_blob(from.get_data()?, footer),
+        block_zones: read_blob(from.get_block_zones()?, footer),
+        bitmap_index: read_blob(from.get_bitmap_index()?, footer),
         zone: read_bounds(from.get_bounds()?, nulls, rows)?,
         distinct: from.get_distinct(),
         sketch,
@@ -179,8 +190,10 @@ fn read_column(from: column::Reader<'_>, rows: u64) -> capnp::Result<Result<Colu
     }))
 }
 
-fn read_blob(from: blob::Reader<'_>) -> Blob {
-    Blob { offset: from.get_offset(), length: from.get_length(), checksum: from.get_checksum() }
+fn read_blob(from: blob::Reader<'_>, footer: &[u8]) -> Blob {
+    let pages = from.get_pages().ok().filter(|pages| pages.len() == page_checksum_bytes(from.get_length()));
+    let pages = pages.and_then(|pages| u32::try_from(offset_in(footer, pages)?).ok());
+    Blob { offset: from.get_offset(), length: from.get_length(), checksum: from.get_checksum(), pages }
 }
 
 fn read_bounds(from: bounds::Reader<'_>, nulls: u64, rows: u64) -> capnp::Result<Zone> {

@@ -15,6 +15,7 @@ mod indexes;
 mod json;
 mod new_file;
 mod opened;
+mod page_repair;
 mod rows;
 pub(crate) mod sort;
 mod state_file;
@@ -213,7 +214,7 @@ impl Segment {
         self.stored.compare_stamp_if_needed(opened);
         let slot = opened.columns.get(at).and_then(|slot| path.iter().try_fold(slot, |slot, at| slot.children.get(*at)));
         let slot = slot.ok_or_else(|| self.no_column(ordinal))?;
-        let column = slot.open(&opened.file, footer, &self.stored.cached);
+        let column = slot.open(&opened.file, footer, &self.stored.cached, Some(&|blob| self.page_repair(opened, ordinal, blob)));
         opened.file.check(self.path(), &footer.extent())?;
         if opened.is_changed(at) {
             return Err(self.column_error(ordinal, "its data does not match its checksum"));
@@ -387,7 +388,9 @@ impl Segment {
         let opened = self.stored.opened_without_repair()?;
         (0..self.def.columns.len()).try_for_each(|ordinal| {
             let footer = self.footer(ordinal)?;
-            self.place(ordinal).map_or(Ok(()), |at| self.column_of(opened, footer, at, ordinal, &[]).map(drop))
+            let checked = self.place(ordinal).map_or(Ok(()), |_| opened.check_column(footer));
+            opened.file.check(self.path(), &footer.extent())?;
+            checked.map_err(|what| self.column_error(ordinal, &what))
         })
     }
 

@@ -1,6 +1,6 @@
 //! An open segment file, and the detection of changes under its mapping.
 //!
-//! A column is verified on first use. After that, a reader compares the file's [`FileStamp`], and verifies the mapping again if it
+//! A page is verified on first use. After that, a reader compares the file's [`FileStamp`], and verifies the mapping again if it
 //! differs. Readers borrow footers without a lock, so a repair does not replace an [`Opened`] but appends a successor.
 
 use std::path::Path;
@@ -10,7 +10,7 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 
-use super::file::SegmentFile;
+use super::file::{Repairs, SegmentFile};
 use super::footer::{ColumnFooter, decode_footer};
 use super::{Column, FileFingerprint};
 use crate::Result;
@@ -46,13 +46,19 @@ impl ColumnSlot {
     }
 
     /// Opens the column with its descendants; `Err` describes the damage.
-    pub fn open(&self, file: &SegmentFile, footer: &ColumnFooter, group: &Group) -> std::result::Result<Arc<Column>, String> {
+    pub fn open(
+        &self,
+        file: &SegmentFile,
+        footer: &ColumnFooter,
+        group: &Group,
+        repairs: Repairs<'_>,
+    ) -> std::result::Result<Arc<Column>, String> {
         if let Some(column) = self.column.get() {
             return Ok(column);
         }
-        let children = self.children.iter().zip(&footer.children).map(|(slot, footer)| slot.open(file, footer, group));
+        let children = self.children.iter().zip(&footer.children).map(|(slot, footer)| slot.open(file, footer, group, repairs));
         let children = children.collect::<std::result::Result<Vec<_>, _>>()?;
-        let column = Column::open(file, footer, &children.iter().map(Arc::as_ref).collect::<Vec<_>>())?;
+        let column = Column::open(file, footer, &children.iter().map(Arc::as_ref).collect::<Vec<_>>(), repairs)?;
         Ok(self.column.insert(column, COLUMN_BYTES + BLOCK_BYTES * (footer.zone.rows as usize / crate::BLOCK_ROWS), group))
     }
 
@@ -74,6 +80,7 @@ pub(super) struct Opened {
     compared: AtomicU64,
     /// Scans that began at or before this time may have read changed bytes.
     tainted: AtomicU64,
+    is_lent: AtomicBool,
     pub successor: OnceLock<Box<Opened>>,
 }
 
@@ -83,8 +90,8 @@ impl Opened {
         let file = SegmentFile::open(path, bytes, expected)?;
         let (rows, footers) = decode_footer(file.footer()).map_err(|what| corrupt(path, &what))?;
         let (columns, changed) = footers.iter().map(|footer| (ColumnSlot::new(footer), AtomicBool::new(false))).unzip();
-        let (compared, tainted, successor) = Default::default();
-        Ok(Opened { file, rows, footers, columns, changed, stamp: Mutex::new(stamp), compared, tainted, successor })
+        let (compared, tainted, is_lent, successor) = Default::default();
+        Ok(Opened { file, rows, footers, columns, changed, stamp: Mutex::new(stamp), compared, tainted, is_lent, successor })
     }
 
     /// Verifies every byte of the file.
@@ -97,7 +104,17 @@ impl Opened {
 
     /// Whether all columns can be opened: correct checksums do not prove that.
     pub fn is_usable(&self) -> bool {
-        self.footers.iter().all(|footer| ColumnSlot::new(footer).open(&self.file, footer, &Group::default()).is_ok())
+        self.footers.iter().all(|footer| self.check_column(footer).is_ok())
+    }
+
+    /// Loads and validates all of a column, without repair.
+    pub fn check_column(&self, footer: &ColumnFooter) -> std::result::Result<(), String> {
+        ColumnSlot::new(footer).open(&self.file, footer, &Group::default(), None).map(drop)
+    }
+
+    /// Records that a column of an earlier opening reads these bytes in place of damaged ones.
+    pub fn lend(&self) {
+        self.is_lent.store(true, Ordering::SeqCst);
     }
 
     /// The format version that the file requires.
@@ -139,11 +156,11 @@ impl Opened {
 
     fn find_changes(&self) {
         for (at, footer) in self.footers.iter().enumerate().filter(|(at, _)| !self.is_changed(*at)) {
-            if footer.blobs().into_iter().any(|blob| blob.length > 0 && self.file.blob(blob, "").is_err()) {
+            if footer.blobs().into_iter().any(|blob| self.file.has_changed(blob)) {
                 self.changed[at].store(true, Ordering::SeqCst);
                 // A reader opens the column and then checks the flag. Arm may move the acquire load below before the store.
                 fence(Ordering::SeqCst);
-                if self.columns[at].is_used() {
+                if self.columns[at].is_used() || self.is_lent.load(Ordering::SeqCst) {
                     self.tainted.fetch_max(self.compared().max(1), Ordering::AcqRel);
                 }
             }

@@ -180,7 +180,7 @@ impl StoredSegment {
     }
 
     /// Every opening of the file, the oldest first.
-    fn openings(&self) -> impl Iterator<Item = &Opened> {
+    pub(super) fn openings(&self) -> impl Iterator<Item = &Opened> {
         std::iter::successors(self.opened.get(), |opened| opened.successor.get()).map(|opened| &**opened)
     }
 

@@ -87,6 +87,18 @@ impl FileBytes {
         self.map.is_some()
     }
 
+    /// Starts reading a slice of these bytes, and nothing around it.
+    pub(crate) fn prefetch(&self, slice: &[u8]) {
+        /// Linux cuts a request to the read-ahead size of the device, which is this by default.
+        const REQUEST_BYTES: usize = 128 << 10;
+        let Some(Map { map, .. }) = self.map.as_deref() else { return };
+        for part in slice.chunks(REQUEST_BYTES) {
+            // If the advice fails, a page fault reads the bytes.
+            #[cfg(unix)]
+            let _ = super::paged::offset_in(map, part).map(|at| map.advise_range(memmap2::Advice::WillNeed, at, part.len()));
+        }
+    }
+
     /// [`crate::Error::Io`] if the disk could not read a page that has some of these bytes, since as many pages had failed in all files.
     pub(crate) fn check(&self, path: &Path, bytes: &Range<u64>, since: u64) -> Result<()> {
         let Some(map) = self.map.as_ref().filter(|_| failed() > since) else { return Ok(()) };
@@ -117,7 +129,7 @@ pub(crate) fn map(file: &File, length: usize) -> io::Result<FileBytes> {
     // SAFETY: mapped bytes do not change: Stoa writes each once, before it is mapped, and holds the directory's lock. Where the
     // disk cannot read them again, or another program has cut the file short, `fault` puts zeros. Readers stay within bounds then
     // too: they index by what they have in memory, and by packed codes and lengths, which are smaller with bits cleared than
-    // those that were checked; texts are checked whenever they are read.
+    // those that were checked; strings and their offsets are checked whenever they are read.
     let map = unsafe { MmapOptions::new().len(length).map(file)? };
     let (start, length) = (map.as_ptr(), map.len());
     let Some(pointer) = NonNull::new(start.cast_mut()) else { return Ok(Buffer::from_vec(Vec::<u8>::new()).into()) };

@@ -110,7 +110,7 @@ impl<'a> Operand<'a> {
     /// A stored column, if its codes fit narrow lanes and can stand for its values.
     pub fn packed(input: &Input, columns: &[&'a Column]) -> Option<Operand<'a>> {
         let column = columns[input.expression.column()?];
-        let codes = column.encoded().codes()?;
+        let codes = column.encoded().lazy_codes()?;
         let mut table = None;
         let shape = match (codes.mapping, input.role, &column.zone().max) {
             (CodeMapping::Entries(entries), Role::Key, _) => Shape::of_entries(entries),
@@ -131,6 +131,14 @@ impl<'a> Operand<'a> {
         };
         let shape = Shape { nullable: column.encoded().null_count() > 0, ..shape };
         Some(Operand { shape, values: Values::Packed(column, codes, table), valid: None })
+    }
+
+    /// The operand for some rows of its segment, after their pages are verified.
+    pub fn verified(&self, first_row: usize, rows: usize) -> Option<Operand<'a>> {
+        match &self.values {
+            Values::Packed(_, codes, _) if !codes.load(first_row, rows) => None,
+            _ => Some(self.clone()),
+        }
     }
 
     /// The rows that pass a condition.

@@ -71,7 +71,7 @@ impl<'a> MorselReader<'a> {
     /// An error declines, and the scan then reports it.
     pub fn operand(&self, at: usize, first_row: usize, mask: &[u64], decoded: &mut Batch) -> Option<Operand<'a>> {
         match &self.inputs[at] {
-            Access::Packed(operand) => Some(operand.clone()),
+            Access::Packed(operand) => operand.verified(first_row, decoded.rows),
             Access::Filter(column, filter) => {
                 let mut passing = mask.to_vec();
                 column.filter_prepared(filter, first_row, decoded.rows, &mut passing, &mut FilterCounters::default()).ok()?;
