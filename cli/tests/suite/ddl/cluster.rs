@@ -41,6 +41,7 @@ fn temporary_tables_and_grants_through_a_follower() {
         "CREATE USER ada IDENTIFIED BY 'secret'; GRANT SELECT, ALTER ON t TO ada; CREATE OR REPLACE TABLE t AS SELECT 7 AS a",
     );
     assert_eq!(run("ada", "ALTER TABLE t ADD PRIMARY KEY (a), ADD s SERIAL, RENAME TO u; SELECT * FROM u"), "a,s 7,1");
+    assert_eq!(run("ada", "ALTER TABLE u SORT KEY (s); SELECT * FROM u"), "a,s 7,1");
 }
 
 #[test]

@@ -7,6 +7,7 @@ mod followers;
 mod indexes;
 mod materialized_views;
 mod model;
+mod rebuilds;
 mod recycle_bin;
 mod repair;
 
