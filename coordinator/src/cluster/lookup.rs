@@ -1,5 +1,7 @@
 //! Small queries whose rows are all on one leaf: the whole plan runs there, in one call and without workers on either node.
 
+mod global_key;
+
 use stoa_catalog::FeatureLevel;
 use stoa_exec::FoundResult;
 use stoa_exec::internal::{ParameterValues, PreparedQuery};
@@ -10,7 +12,10 @@ use stoa_rpc::internal::{Output, PlanCall};
 use stoa_rpc::ipc::read_rows;
 use stoa_rpc::leaf::{Freshness, QuerySetup};
 
-use super::{Cluster, routing};
+use super::{Cluster, Database, routing};
+
+/// A leaf, and the partitions that are read there.
+type Reader = (String, Vec<u32>);
 
 /// Whether a plan reads tables, and only those of the current database.
 pub(super) fn reads_one_database(plan: &Query) -> bool {
@@ -43,23 +48,36 @@ pub(super) fn result_of(query: &PreparedQuery<'_>, outputs: impl IntoIterator<It
 impl Cluster {
     /// The rows of a query; `None` if it has to run in fragments, which also find out why a leaf failed.
     pub(super) fn look_up(&self, query: &PreparedQuery<'_>, values: &ParameterValues) -> Option<FoundResult> {
-        let (database, plan, shared) = (self.readable().ok()?, query.plan(), &self.shared);
-        let mut readers = routing::readers(&database, plan, values).ok()?;
-        let (address, ordinals) = readers.pop_first().filter(|_| readers.is_empty() && reads_one_database(plan))?;
-        if routing::reads_reference(plan) {
-            shared.admin.confirm_reference(Some(&database)).ok()?;
+        let database = self.readable().ok().filter(|_| reads_one_database(query.plan()))?;
+        let mut readers = routing::readers(&database, query.plan(), values).ok()?;
+        if readers.len() == 1 {
+            return self.look_up_on(&database, readers.pop_first()?, query, values);
         }
-        let (leaf, is_cached) = (shared.leaves.leaf(&address).ok()?, shared.admin.catalog().feature_level >= FeatureLevel::V2);
-        let setup = QuerySetup {
-            query: shared.numbers.next(shared.admin.node()),
+        let global_key::Located { ordinal, has_entry } = global_key::locate(self, &database, query.plan(), values)?;
+        let found = self.look_up_on(&database, (database.master(ordinal).ok()?, vec![ordinal]), query, values)?;
+        (!has_entry || found.1.iter().any(|rows| rows.num_rows() > 0)).then_some(found)
+    }
+
+    fn lookup_setup(&self, database: &Database, plan: &Query, (address, ordinals): Reader) -> QuerySetup {
+        QuerySetup {
+            query: self.shared.numbers.next(self.shared.admin.node()),
             database: database.name.clone(),
             address,
             ordinals,
-            timestamp: shared.clock.tick(),
+            timestamp: self.shared.clock.tick(),
             freshness: Freshness::Latest,
             limits: Default::default(),
             tables: routing::tables_read(plan),
-        };
+        }
+    }
+
+    fn look_up_on(&self, database: &Database, reader: Reader, query: &PreparedQuery<'_>, values: &ParameterValues) -> Option<FoundResult> {
+        let (plan, shared) = (query.plan(), &self.shared);
+        if routing::reads_reference(plan) {
+            shared.admin.confirm_reference(Some(database)).ok()?;
+        }
+        let (leaf, is_cached) = (shared.leaves.leaf(&reader.0).ok()?, shared.admin.catalog().feature_level >= FeatureLevel::V2);
+        let setup = self.lookup_setup(database, plan, reader);
         let call = query_call(query, values, is_cached)?;
         let output =
             if is_cached { leaf.query_small(setup, call).ok()? } else { Output::Rows(leaf.look_up(setup, call.plan.to_vec())?) };
