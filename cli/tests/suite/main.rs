@@ -51,6 +51,7 @@ mod full_master;
 mod fused_aggregates;
 mod garbled_answers;
 mod generated_ids;
+mod global_keys;
 mod hand_over;
 mod history;
 mod identity;

@@ -71,7 +71,13 @@ impl Cluster {
         }
     }
 
-    fn look_up_on(&self, database: &Database, reader: Reader, query: &PreparedQuery<'_>, values: &ParameterValues) -> Option<FoundResult> {
+    fn look_up_on(
+        &self,
+        database: &Database,
+        reader: Reader,
+        query: &PreparedQuery<'_>,
+        values: &ParameterValues,
+    ) -> Option<FoundResult> {
         let (plan, shared) = (query.plan(), &self.shared);
         if routing::reads_reference(plan) {
             shared.admin.confirm_reference(Some(database)).ok()?;

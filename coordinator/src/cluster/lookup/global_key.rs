@@ -38,7 +38,8 @@ pub(super) fn locate(cluster: &Cluster, database: &Database, query: &Query, valu
     for rows in read_rows(chunk).ok()? {
         found.extend(rows.columns().first()?.as_primitive_opt::<UInt64Type>()?.values());
     }
-    (found.len() <= 1).then(|| Located { ordinal: partition(found.first().copied().unwrap_or(hash)), has_entry: !found.is_empty() })
+    (found.len() <= 1)
+        .then(|| Located { ordinal: partition(found.first().copied().unwrap_or(hash)), has_entry: !found.is_empty() })
 }
 
 /// The scan of a plan that returns no rows unless the scan does.
@@ -59,7 +60,9 @@ fn only_scan(mut plan: &Plan) -> Option<&Scan> {
 /// The shard hashes of the entries that pass the filters of a scan on the columns of a key.
 fn entry_query(scan: &Scan, key: &[u32], table: &TableDef) -> Option<Query> {
     let read = || scan.columns.iter().chain(&scan.filter_columns);
-    let column = |(ordinal, source): (u32, &u32)| Some(ScanColumn { ordinal, field: read().find(|own| own.ordinal == *source)?.field.clone() });
+    let column = |(ordinal, source): (u32, &u32)| {
+        Some(ScanColumn { ordinal, field: read().find(|own| own.ordinal == *source)?.field.clone() })
+    };
     let filter_columns: Vec<ScanColumn> = (0..).zip(key).map(column).collect::<Option<_>>()?;
     let is_in_key = |id: &ColumnId| filter_columns.iter().any(|column| column.field.id == *id);
     let filters = scan.filters.iter().filter(|filter| filter.columns().iter().all(is_in_key)).cloned().collect();

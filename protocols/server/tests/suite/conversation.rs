@@ -30,12 +30,10 @@ fn what_there_is_has_the_columns_of_mysql() {
                   UNIQUE KEY u (mail), FULLTEXT KEY k (s), FOREIGN KEY (s) REFERENCES o (s)) ENGINE=InnoDB AUTO_INCREMENT=7";
     client.results(create).unwrap();
     let notes: Vec<String> = client.results("SHOW WARNINGS").unwrap()[0].iter().flat_map(|row| row[2].clone()).collect();
-    for (note, what) in
-        notes.iter().zip(["use the default collation", "ENGINE=InnoDB", "REFERENCE table", "not built", "not enforced"])
-    {
+    for (note, what) in notes.iter().zip(["use the default collation", "ENGINE=InnoDB", "not built", "not enforced"]) {
         assert!(note.contains(what), "{notes:?}");
     }
-    assert_eq!((notes.len(), client.value("SHOW COUNT(*) WARNINGS")), (5, "5".to_owned()));
+    assert_eq!((notes.len(), client.value("SHOW COUNT(*) WARNINGS")), (4, "4".to_owned()));
     client.results("INSERT INTO t (s) VALUES ('a')").unwrap();
     assert_eq!(client.value("SELECT id FROM t"), "7");
     client.results("CREATE DATABASE other; CREATE VIEW v AS SELECT id FROM t").unwrap();

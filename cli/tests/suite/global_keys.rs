@@ -1,0 +1,166 @@
+//! Unique keys that lack the shard key. The oracle is a reference table, whose one partition enforces all keys.
+
+use arrow::util::display::array_value_to_string;
+use stoa_client::{Cancelled, Client, FailureKind};
+
+use crate::nodes::Cluster;
+use crate::place::Place;
+
+const COLUMNS: &str = "id INT PRIMARY KEY, email TEXT COLLATE nocase UNIQUE, code VARCHAR(9), n INT, UNIQUE (code(3))";
+/// `@` is the table, and each `#` a small random number.
+const WRITES: [&str; 14] = [
+    "INSERT INTO @ VALUES (#, 'e#', 'c#-#', #)",
+    "INSERT INTO @ VALUES (#, 'E#', NULL, #), (#, NULL, 'c#-#', #)",
+    "INSERT IGNORE INTO @ VALUES (#, 'e#', 'c#-#', #), (#, 'E#', NULL, #), (#, 'e#', NULL, #)",
+    "REPLACE INTO @ VALUES (#, 'E#', 'c#-#', #), (#, 'e#', NULL, #)",
+    "INSERT INTO @ VALUES (#, 'e#', NULL, #) ON DUPLICATE KEY UPDATE n = n + 1",
+    "INSERT INTO @ VALUES (#, 'e#', NULL, #) ON CONFLICT (email) DO UPDATE SET id = excluded.id",
+    "UPDATE @ SET n = n + 1 WHERE id > #",
+    "UPDATE @ SET email = 'e#' WHERE id = #",
+    "UPDATE @ SET email = upper(email), code = NULL WHERE n < #",
+    "UPDATE @ SET id = 19 - id",
+    "DELETE FROM @ WHERE email = 'e#'",
+    "DELETE FROM @ WHERE id % 10 = #",
+    "MERGE INTO @ t USING (SELECT # AS id) s ON t.id = s.id WHEN MATCHED AND t.n < # THEN DELETE \
+     WHEN MATCHED THEN UPDATE SET email = 'e#' WHEN NOT MATCHED THEN INSERT VALUES (s.id, 'e#', NULL, #)",
+    "INSERT INTO @ SELECT i, 'e' || (i + #), NULL, i FROM range(20) r(i) WHERE i % 10 = #",
+];
+
+fn run(client: &Client, sql: &str) -> Result<(), FailureKind> {
+    client.execute(sql, &Cancelled::default(), &mut |_| Ok(())).map_err(|failure| failure.kind)
+}
+
+fn values(client: &Client, sql: &str) -> Vec<String> {
+    let mut all = vec![];
+    for rows in client.query(sql).unwrap().batches {
+        for row in 0..rows.num_rows() {
+            all.extend(rows.columns().iter().map(|column| array_value_to_string(column, row).unwrap()));
+        }
+    }
+    all
+}
+
+struct Random(u64);
+
+impl Random {
+    fn below(&mut self, limit: usize) -> usize {
+        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
+        (self.0 >> 33) as usize % limit
+    }
+
+    fn fill(&mut self, text: &str) -> String {
+        text.chars().map(|c| if c == '#' { self.below(20).to_string() } else { c.to_string() }).collect()
+    }
+
+    fn write(&mut self) -> String {
+        let text = WRITES[self.below(WRITES.len())];
+        self.fill(text)
+    }
+
+    /// Runs the same writes on a table and on `oracle`.
+    fn compare(&mut self, client: &Client, table: &str, writes: usize) {
+        for _ in 0..writes {
+            let sql = self.write();
+            let [found, expected] = [table, "oracle"].map(|name| run(client, &sql.replace('@', name)));
+            assert!(matches!(expected, Ok(()) | Err(FailureKind::DuplicateKey)), "{sql}: {expected:?}");
+            assert_eq!(found, expected, "{sql}");
+            for query in ["SELECT * FROM @ ORDER BY id", &self.fill("SELECT id FROM @ WHERE email = 'e#' AND n > 3")] {
+                let [found, expected] = [table, "oracle"].map(|name| values(client, &query.replace('@', name)));
+                assert_eq!(found, expected, "{query} after {sql}");
+            }
+        }
+    }
+}
+
+fn start(keys: &str) -> Cluster {
+    let cluster = Cluster::start(2);
+    cluster.wait_for_replicas(2);
+    cluster.ok(&format!("CREATE TABLE t ({COLUMNS}{keys}); CREATE REFERENCE TABLE oracle ({COLUMNS})"));
+    assert!(!cluster.ok("SHOW CREATE TABLE t").contains("REFERENCE"));
+    cluster
+}
+
+#[test]
+fn writes_match_a_reference_table_through_a_split_and_a_failover() {
+    for keys in ["", ", SHARD KEY (n)"] {
+        let (cluster, mut random) = (start(keys), Random(1));
+        let client = cluster.client();
+        random.compare(&client, "t", 40);
+        for level in ["REPEATABLE READ", "READ COMMITTED", "SERIALIZABLE"] {
+            for control in [format!("BEGIN ISOLATION LEVEL {level}").as_str(), "SAVEPOINT s", "ROLLBACK TO s", "COMMIT"] {
+                run(&client, control).unwrap();
+                random.compare(&client, "t", 5);
+            }
+        }
+        cluster.ok("ALTER DATABASE stoa SPLIT PARTITIONS");
+        cluster.wait_for_replicas(4);
+        random.compare(&client, "t", 30);
+        cluster.signal(1, "KILL");
+        cluster.wait_for_failover(1);
+        random.compare(&client, "t", 30);
+    }
+}
+
+#[test]
+fn keys_follow_their_table() {
+    let (cluster, mut random) = (start(""), Random(2));
+    let (client, place) = (cluster.client(), cluster.path().join("backup").display().to_string());
+    random.compare(&client, "t", 20);
+    for (ddl, table) in [
+        ("ALTER TABLE t RENAME TO u", "u"),
+        ("DROP TABLE u; UNDROP TABLE u", "u"),
+        ("ALTER TABLE u MODIFY code VARCHAR(20); ALTER TABLE u RENAME INDEX email TO mail", "u"),
+        ("ALTER TABLE u ADD x INT FIRST; ALTER TABLE u DROP COLUMN x", "u"),
+        ("ALTER TABLE u DROP INDEX mail; ALTER TABLE u ADD UNIQUE (email)", "u"),
+        ("ALTER TABLE u MODIFY id BIGINT NOT NULL", "u"),
+        ("TRUNCATE u; INSERT INTO u SELECT * FROM oracle", "u"),
+        (&format!("CREATE TABLE v ({COLUMNS}) AS SELECT * FROM u"), "v"),
+        (&format!("BACKUP DATABASE stoa TO '{place}'; RESTORE TABLE v AS w FROM '{place}'"), "w"),
+        (&format!("BACKUP DATABASE stoa TO '{place}'; RESTORE DATABASE stoa AS other FROM '{place}'"), "other.w"),
+    ] {
+        cluster.ok(ddl);
+        random.compare(&client, table, 12);
+    }
+    assert_eq!(cluster.ok("SHOW TABLES").lines().count(), 5);
+}
+
+#[test]
+fn a_load_with_a_duplicate_changes_nothing() {
+    let cluster = start("");
+    let load = |modulus| format!("INSERT INTO t SELECT i, 'e' || (nullif(i, 5) % {modulus}), NULL, 0 FROM range(70000) r(i)");
+    cluster.fails(&load(69_999), "table 't'");
+    cluster.ok(&load(70_000));
+    for id in 1..5 {
+        cluster.fails(&format!("INSERT INTO t VALUES (-{id}, 'E7', NULL, 0)"), "table 't'");
+    }
+    cluster.ok("DELETE FROM t WHERE id < 10000; INSERT INTO t VALUES (-1, 'E7', NULL, 0)");
+}
+
+#[test]
+fn concurrent_writers_leave_exact_keys() {
+    let cluster = start("");
+    std::thread::scope(|threads| {
+        for seed in 0..4 {
+            let (client, mut random) = (cluster.client(), Random(seed));
+            threads.spawn(move || {
+                for sql in (0..40).map(|_| random.write().replace('@', "t")) {
+                    let outcome = run(&client, &sql);
+                    assert!(matches!(outcome, Ok(()) | Err(FailureKind::DuplicateKey)), "{sql}: {outcome:?}");
+                }
+            });
+        }
+    });
+    // These fail on a duplicate, a missing entry and a stale entry.
+    cluster.ok("INSERT INTO oracle SELECT * FROM t");
+    cluster.ok("DELETE FROM t");
+    cluster.ok("INSERT INTO t SELECT i, 'e' || i, 'c' || i || '-', 0 FROM range(40) r(i)");
+}
+
+#[test]
+fn a_data_directory_joins_such_a_table_with_partitioned_ones() {
+    let place = Place::new();
+    place.csv(&format!("CREATE TABLE t ({COLUMNS}); INSERT INTO t SELECT i, 'e' || i, NULL, 0 FROM range(100000) r(i)"));
+    place.csv("CREATE TABLE u (id INT PRIMARY KEY) AS SELECT id FROM t");
+    assert!(!place.run("INSERT INTO t VALUES (-1, 'E7', NULL, 0)").status.success());
+    assert_eq!(place.csv("SELECT count(*) AS n FROM t FULL JOIN u USING (id)"), "n\n100000\n");
+}
