@@ -82,7 +82,7 @@ pub(crate) fn write_definition(def: &TableDef, mut to: table::Builder<'_>) {
     let widening = if def.layout.widened { REQUIRES_WIDENING } else { 0 };
     let json_keys = if def.layout.json_by_value { REQUIRES_JSON_KEYS } else { 0 };
     let key_table = if def.kind() == TableKind::GlobalKey { REQUIRES_KEY_TABLE } else { 0 };
-    to.set_required(native | key_table | json_keys | if def.needs_version_5() { REQUIRES_VERSION_5 } else { 0 });
+    to.set_required(native | widening | key_table | json_keys | if def.needs_version_5() { REQUIRES_VERSION_5 } else { 0 });
     to.set_reference(def.reference);
     to.set_one_nan(def.layout.nans_by_value);
     to.set_next_column(def.layout.next);

@@ -2,7 +2,7 @@
 
 use arrow::array::ArrayRef;
 use arrow::datatypes::Field;
-use stoa_columnstore::internal::{widen_column, widens};
+use stoa_columnstore::internal::{global_keys, widen_column, widens};
 use stoa_columnstore::{AlterTable as Change, ColumnDef};
 use stoa_error::Cause;
 use stoa_exec::Conversion;
@@ -52,7 +52,7 @@ impl Draft<'_> {
             keys::check_type(&self.def, ordinal, &new)?;
             self.drop_needless_prefixes(&new);
             self.convert_values(ordinal, new.logical_type(), using)?;
-            if using.is_some() || !is_widening(old, &new) || self.has_old_nodes() {
+            if using.is_some() || !is_widening(old, &new) || self.has_old_nodes() || self.is_in_key_table(ordinal) {
                 (self.columns[ordinal].nullable, self.rebuilds) = (true, true);
                 let name = LocalName::Displaced(&ordinal.to_string()).encode();
                 let column = ColumnDef { name, nullable: true, ..new.clone() };
@@ -64,6 +64,12 @@ impl Draft<'_> {
         }
         self.redeclare(ordinal, old, new);
         Ok(())
+    }
+
+    /// Whether the table of a global key has a copy of the column, whose type cannot change.
+    fn is_in_key_table(&self, ordinal: usize) -> bool {
+        self.writes.store().deployment().has_leaves()
+            && global_keys(&self.def).any(|global| global.key.columns.contains(&(ordinal as u32)))
     }
 
     /// As in PostgreSQL, USING reads the row as it was before any conversion.
@@ -134,9 +140,9 @@ fn keeps_values(old: &ColumnDef, new: &ColumnDef) -> bool {
 
 /// Whether a conversion only extends the range of a number, or appends labels to an ENUM or SET.
 fn is_widening(old: &ColumnDef, new: &ColumnDef) -> bool {
-    if let (Some(before), Some(after)) = (old.enum_type(), new.enum_type()) {
-        let form = |column: &ColumnDef| (column.collation(), column.declaration().strict);
-        return form(old) == form(new) && before.is_set() == after.is_set() && after.labels().starts_with(before.labels());
+    if let (Some(before), Some(after)) = (old.column_type().labels(), new.column_type().labels()) {
+        let form = |column: &ColumnDef| (column.column_type().collation, column.declaration().strict);
+        return form(old) == form(new) && before.kind() == after.kind() && after.labels().starts_with(before.labels());
     }
     let is_number = |column: &ColumnDef| column.logical_type().is_integer() || column.ty.is_decimal();
     is_number(old) && is_number(new) && widens(&old.ty, &new.ty) && !new.restricts(old)
