@@ -8,7 +8,7 @@ use stoa_testing::wait_until;
 use super::{embedded_and_on_leaves, ok, run, table_names};
 
 /// Runs statements while another session repeats `work`, at least once between any two of them.
-fn alongside(session: &Session, statements: &[&str], work: &[&(dyn Fn(&Session) + Sync)]) {
+pub(super) fn alongside(session: &Session, statements: &[&str], work: &[&(dyn Fn(&Session) + Sync)]) {
     let rounds: Vec<AtomicU64> = work.iter().map(|_| AtomicU64::new(0)).collect();
     let (running, ended) = std::sync::mpsc::channel::<()>();
     let ended = std::sync::Mutex::new(ended);
@@ -80,7 +80,7 @@ fn readers_see_both_sides_of_a_swap_or_neither() {
 #[test]
 fn a_load_cannot_bypass_a_constraint_that_overtakes_it() {
     embedded_and_on_leaves(|session| {
-        for clause in ["ADD CHECK (a IS NOT NULL)", "ALTER a SET NOT NULL", "ALTER a TYPE BIGINT"] {
+        for clause in ["ADD CHECK (a IS NOT NULL)", "ALTER a SET NOT NULL", "ALTER a TYPE SMALLINT"] {
             ok(session, "CREATE OR REPLACE TABLE t (a INT)");
             let null = session.query("SELECT CAST(NULL AS INT)", &Default::default()).unwrap();
             let mut load = session.load("t").unwrap();
@@ -95,7 +95,7 @@ fn a_load_cannot_bypass_a_constraint_that_overtakes_it() {
 fn a_transaction_that_a_rebuild_overtakes_is_rolled_back() {
     embedded_and_on_leaves(|session| {
         ok(session, "CREATE TABLE t (a INT); BEGIN; INSERT INTO t VALUES (1)");
-        ok(&Session::new(session.store()), "ALTER TABLE t ADD PRIMARY KEY (a)");
+        ok(&Session::new(session.store()), "SET ddl_wait_timeout = 20; ALTER TABLE t ADD PRIMARY KEY (a)");
         assert!(run(session, "COMMIT").unwrap_err().is_conflict());
     });
 }

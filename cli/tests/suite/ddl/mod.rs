@@ -1,10 +1,12 @@
 //! DDL is atomic: under crashes, next to readers and writers, and compared with a model.
 
+mod barrier;
 mod cluster;
 mod concurrent;
 mod crash;
 mod followers;
 mod indexes;
+mod instant;
 mod materialized_views;
 mod model;
 mod rebuilds;
