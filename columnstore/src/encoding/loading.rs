@@ -198,17 +198,34 @@ impl EncodedColumn {
     }
 
     fn load_or_repair(&self, range: Range<usize>, used: Used<'_>) -> Result<&EncodedColumn> {
-        match self.load_blocks(&range, used) {
+        match self.load_missing(&range, used) {
             Ok(()) => Ok(self),
             // Another thread may have appended a stage that is not the repaired one.
             Err(damage) => self.advance(Some(damage))?.load(range, used),
         }
     }
 
-    fn load_blocks(&self, range: &Range<usize>, used: Used<'_>) -> std::result::Result<(), String> {
+    fn load_missing(&self, range: &Range<usize>, used: Used<'_>) -> std::result::Result<(), String> {
+        let (loaded, blocks) = (&self.loading.blocks, range.start / PACKED..range.end.div_ceil(PACKED));
+        match used {
+            Used::Rows(rows) if rows.len() < blocks.len() => {
+                let block = |row: u32| (range.start + row as usize) / PACKED;
+                let blocks = rows.chunk_by(|a, b| block(*a) == block(*b)).map(|rows| block(rows[0]));
+                self.load_blocks(blocks.filter(|block| !loaded.contains(*block)), range, used)
+            }
+            _ => self.load_blocks(loaded.missing(blocks), range, used),
+        }
+    }
+
+    fn load_blocks(
+        &self,
+        blocks: impl Iterator<Item = usize>,
+        range: &Range<usize>,
+        used: Used<'_>,
+    ) -> std::result::Result<(), String> {
         // Adjacent blocks become one request to the disk.
         let mut pending = 0..0;
-        for block in self.loading.blocks.missing(range.start / PACKED..range.end.div_ceil(PACKED)) {
+        for block in blocks {
             let Some(rows) = used.within(range, block) else { continue };
             let is_wide = self.loading.source.len() > WIDE_BLOCK_BYTES * self.rows.div_ceil(PACKED);
             let rows = if is_wide { rows } else { block * PACKED..(block + 1) * PACKED };

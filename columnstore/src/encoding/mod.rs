@@ -29,6 +29,8 @@ mod fsst;
 
 mod layout;
 mod loading;
+#[cfg(test)]
+mod loading_tests;
 mod nested;
 mod nulls;
 mod packed;

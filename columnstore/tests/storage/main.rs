@@ -10,6 +10,7 @@ mod limits;
 mod maintenance;
 mod model;
 mod nested;
+mod pages;
 mod portable;
 mod replication;
 mod rows;

@@ -1,0 +1,107 @@
+//! Damage in one page of a column affects only the readers of that page.
+
+use std::fs::{self, File};
+use std::io::{Seek, SeekFrom, Write};
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+
+use arrow::array::{ArrayRef, Float64Array, RecordBatch};
+use arrow::datatypes::DataType;
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
+use stoa_columnstore::{Database, Error, FileFingerprint, Integrity, Options, Reads, RepairSource, TableDef};
+use stoa_error::Failure;
+
+use crate::tables::{column, options};
+
+const ROWS: usize = 50_000;
+const MIDDLE: usize = ROWS / 2;
+
+/// A table `t` of one segment with plain doubles.
+fn create(folder: &Path, integrity: Integrity) -> (Arc<Database>, ArrayRef) {
+    let database = Database::open(folder, Options { default_partitions: 1, integrity, ..options(1 << 20) }).unwrap();
+    let def = TableDef { name: "t".into(), columns: vec![column("a", DataType::Float64)], ..TableDef::default() };
+    database.create_table(def.clone()).unwrap();
+    let mut random = StdRng::seed_from_u64(7);
+    let values: ArrayRef =
+        Arc::new(Float64Array::from_iter_values((0..ROWS).map(|_| f64::from_bits(random.random::<u64>() >> 2))));
+    let mut writer = database.writer("t").unwrap();
+    writer.push(&RecordBatch::try_new(def.schema(), vec![Arc::clone(&values)]).unwrap()).unwrap();
+    writer.finish().unwrap();
+    (database, values)
+}
+
+fn overwrite(path: &Path, row: usize) {
+    let mut file = File::options().write(true).open(path).unwrap();
+    file.seek(SeekFrom::Start(128 + 8 * row as u64)).unwrap();
+    file.write_all(b"damaged!").unwrap();
+}
+
+#[test]
+fn only_readers_of_a_damaged_page_fail() {
+    let folder = tempfile::tempdir().unwrap();
+    let (database, values) = create(folder.path(), Integrity::default());
+    let table = database.table("t").unwrap();
+    let segment = table.segments().next().unwrap();
+    overwrite(segment.path(), MIDDLE);
+    for _ in 0..2 {
+        assert_eq!(&segment.values(0, ROWS - 9, 9, None).unwrap(), &values.slice(ROWS - 9, 9));
+        let error = segment.value(0, MIDDLE).unwrap_err();
+        assert!(matches!(&error, Error::Corrupt { path, what } if path == segment.path() && what.contains("'a'")), "{error}");
+    }
+    assert!(segment.column(0).is_err());
+}
+
+#[test]
+fn zone_maps_open_without_the_data() {
+    let folder = tempfile::tempdir().unwrap();
+    let (database, _) = create(folder.path(), Integrity::default());
+    let table = database.table("t").unwrap();
+    let segment = table.segments().next().unwrap();
+    overwrite(segment.path(), 0);
+    assert_eq!(segment.pin(0).unwrap().block_zone(3).rows, 1024);
+    assert!(segment.value(0, 0).is_err());
+}
+
+#[test]
+fn a_change_fails_a_scan_only_if_the_page_was_used() {
+    let folder = tempfile::tempdir().unwrap();
+    let (database, _) = create(folder.path(), Integrity::default());
+    let table = database.table("t").unwrap();
+    let segment = table.segments().next().unwrap();
+    for (changed, is_intact) in [(MIDDLE, true), (0, false)] {
+        let reads = Reads::default();
+        reads.add_scan(&table);
+        segment.value(0, 0).unwrap();
+        overwrite(segment.path(), changed);
+        assert_eq!(reads.finish().is_ok(), is_intact);
+    }
+}
+
+#[derive(Default)]
+struct Replica(OnceLock<Vec<u8>>);
+
+impl RepairSource for Replica {
+    fn fetch(&self, _: &Path, _: FileFingerprint, accept: &mut dyn FnMut(&[u8]) -> bool) -> Result<(), Failure> {
+        assert!(accept(self.0.get().unwrap()));
+        Ok(())
+    }
+}
+
+#[test]
+fn a_scan_continues_on_a_repaired_file() {
+    let (folder, replica) = (tempfile::tempdir().unwrap(), Arc::new(Replica::default()));
+    let (database, values) = create(folder.path(), Integrity::with_source(replica.clone()));
+    let table = database.table("t").unwrap();
+    let segment = table.segments().next().unwrap();
+    let good = replica.0.get_or_init(|| fs::read(segment.path()).unwrap());
+    overwrite(segment.path(), MIDDLE);
+    let reads = Reads::default();
+    reads.add_scan(&table);
+    let pinned = segment.pin(0).unwrap();
+    for first in (0..ROWS).step_by(1000) {
+        assert_eq!(&pinned.read(first, 1000, None).unwrap(), &values.slice(first, 1000));
+    }
+    reads.finish().unwrap();
+    assert!(fs::read(segment.path()).unwrap() == *good);
+}
