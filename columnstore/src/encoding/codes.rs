@@ -62,6 +62,8 @@ impl EncodedColumn {
                 let mapping = CodeMapping::Linear { base: body.frame.base, step: body.frame.divisor };
                 Some(PackedCodes { column, blocks: &body.blocks, mapping })
             }
+            // The entries have the stored type.
+            _ if self.wide.is_some() => None,
             Body::Dictionary(body) => {
                 Some(PackedCodes { column, blocks: &body.codes, mapping: CodeMapping::Entries(body.entries()) })
             }

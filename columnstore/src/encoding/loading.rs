@@ -94,7 +94,7 @@ impl EncodedColumn {
         source: Section,
     ) -> std::result::Result<Self, String> {
         let (body, loading) = (Body::Unopened { nulls }, Loading::new(source, AtomicBits::new(1)));
-        Ok(EncodedColumn { encoding, ty: ty.clone(), kind: kind_of(ty)?, rows, nulls: Nulls::None, body, loading })
+        Ok(EncodedColumn { encoding, wide: None, ty: ty.clone(), kind: kind_of(ty)?, rows, nulls: Nulls::None, body, loading })
     }
 
     /// As [`EncodedColumn::open`], for a blob that may be lazy, or have some of its values in child columns.
@@ -129,7 +129,7 @@ impl EncodedColumn {
             body.load(&source, 0..rows)?;
         }
         let blocks = AtomicBits::new(if is_lazy { rows.div_ceil(PACKED) } else { 0 });
-        Ok(EncodedColumn { encoding, ty: ty.clone(), kind, rows, nulls, body, loading: Loading::new(source, blocks) })
+        Ok(EncodedColumn { encoding, wide: None, ty: ty.clone(), kind, rows, nulls, body, loading: Loading::new(source, blocks) })
     }
 
     /// The latest stage.

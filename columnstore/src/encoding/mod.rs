@@ -50,6 +50,7 @@ mod text_filter;
 mod text_tests;
 mod uuid;
 mod values;
+mod widened;
 mod width;
 
 use std::sync::{Arc, OnceLock};
@@ -225,6 +226,8 @@ pub struct EncodedColumn {
     nulls: Nulls,
     body: Body,
     loading: Loading,
+    /// See [`widened`].
+    wide: Option<DataType>,
 }
 
 impl EncodedColumn {
@@ -264,7 +267,7 @@ impl EncodedColumn {
     /// The distinct values, sorted, if the column has a dictionary: decoded once, shared by pointer.
     #[must_use]
     pub fn dictionary(&self) -> Option<ArrayRef> {
-        self.with_dictionary()?.body.dictionary().cloned()
+        self.widened(self.with_dictionary()?.body.dictionary().cloned()?).ok()
     }
 
     /// A stage whose dictionary is decoded, if it has one.
@@ -277,7 +280,7 @@ impl EncodedColumn {
     /// # Errors
     /// [`Error::Invalid`] if the predicate's constants do not fit the column's type; what a function returns.
     pub fn prepare(&self, predicate: &Predicate) -> Result<PreparedPredicate> {
-        self.opened()?.prepare_condition(Condition::compile(predicate, self.kind)?)
+        self.opened()?.prepare_condition(Condition::compile(&self.stored_predicate(predicate), self.kind)?)
     }
 
     fn prepare_condition(&self, condition: Condition) -> Result<PreparedPredicate> {
@@ -417,7 +420,8 @@ impl EncodedColumn {
         if !selection.is_none_or(ascends) {
             return Err(Error::Invalid(format!("the selection is unsorted or exceeds {rows} rows")));
         }
-        self.load(first_row..first_row + rows, selection.map_or(Used::All, Used::Rows))?.read_loaded(first_row, rows, selection)
+        let loaded = self.load(first_row..first_row + rows, selection.map_or(Used::All, Used::Rows))?;
+        self.widened(loaded.read_loaded(first_row, rows, selection)?)
     }
 
     fn read_loaded(&self, first_row: usize, rows: usize, selection: Option<&[u32]>) -> Result<ArrayRef> {
@@ -435,7 +439,8 @@ impl EncodedColumn {
         if exceeds || !first_row.is_multiple_of(64) || selection.mask().len() != rows.div_ceil(64) {
             return Err(Error::Invalid(format!("the selection does not match rows {first_row}+{rows}")));
         }
-        self.load(first_row..first_row + rows, Used::Rows(selection.rows()))?.read_loaded_selection(first_row, rows, selection)
+        let loaded = self.load(first_row..first_row + rows, Used::Rows(selection.rows()))?;
+        self.widened(loaded.read_loaded_selection(first_row, rows, selection)?)
     }
 
     fn read_loaded_selection(&self, first_row: usize, rows: usize, selection: &Selection) -> Result<ArrayRef> {
@@ -467,8 +472,8 @@ impl EncodedColumn {
     /// The same as an array.
     pub(crate) fn value_array(&self, row: usize) -> Result<ArrayRef> {
         match &self.body {
-            Body::Constant(body) if row < self.rows && !self.nulls.is_null(row) => Ok(Arc::clone(body.entries())),
-            _ => array_of(self.value(row)?, &self.ty),
+            Body::Constant(body) if row < self.rows && !self.nulls.is_null(row) => self.widened(Arc::clone(body.entries())),
+            _ => array_of(self.value(row)?, self.wide.as_ref().unwrap_or(&self.ty)),
         }
     }
 

@@ -23,6 +23,7 @@ use super::summary::{Codes, NULL_CODE};
 use crate::cache::Charged;
 use crate::disk::paged::Section;
 use crate::encoding::{Encoded, EncodedColumn, Encoding, encode};
+use crate::values::widening::{widen, widens};
 use crate::{Error, Predicate, Result};
 
 /// Distinct values up to which the writer considers an index that was not declared.
@@ -223,6 +224,8 @@ impl ValueIndex {
         }
         let values = self.values.read(0, self.rows.len(), None)?;
         let indexed = arrow::compute::take(&values, &UInt32Array::from(codes), None)?;
+        let indexed =
+            if widens(indexed.data_type(), column.data_type()) { widen(&indexed, column.data_type())? } else { indexed };
         let different = arrow::compute::kernels::cmp::distinct(&indexed, column)?;
         if different.true_count() == 0 { Ok(()) } else { Err(differs()) }
     }

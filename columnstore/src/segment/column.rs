@@ -316,7 +316,7 @@ impl Column {
             Predicate::IsNull | Predicate::IsNotNull | Predicate::KeySet(_) => false,
         };
         let passing = match &self.index {
-            Some(index) if of_values => index.passing(&filter.predicate, self.rows)?,
+            Some(index) if of_values => index.passing(&self.encoded.stored_predicate(&filter.predicate), self.rows)?,
             _ => None,
         };
         let method = match passing {

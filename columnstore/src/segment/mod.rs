@@ -213,7 +213,7 @@ impl Segment {
     ) -> Result<(Arc<Column>, &'a ColumnSlot)> {
         self.stored.compare_stamp_if_needed(opened);
         let slot = opened.columns.get(at).and_then(|slot| path.iter().try_fold(slot, |slot, at| slot.children.get(*at)));
-        let slot = slot.ok_or_else(|| self.no_column(ordinal))?;
+        let slot = slot.ok_or_else(|| self.no_column(ordinal))?.of_type(footer, &self.def.columns[ordinal].ty);
         let column = slot.open(&opened.file, footer, &self.stored.cached, Some(&|blob| self.page_repair(opened, ordinal, blob)));
         opened.file.check(self.path(), &footer.extent())?;
         if opened.is_changed(at) {
@@ -226,7 +226,10 @@ impl Segment {
     #[must_use]
     pub fn is_ready(&self, ordinal: usize) -> bool {
         const QUICKLY_ENCODED: usize = 4 * crate::BLOCK_ROWS;
-        let opened = |at: usize| self.stored.current().filter(|opened| !opened.is_changed(at))?.columns.get(at);
+        let opened = |at: usize| {
+            let opened = self.stored.current().filter(|opened| !opened.is_changed(at))?;
+            Some(opened.columns.get(at)?.of_type(opened.footers.get(at)?, &self.def.columns.get(ordinal)?.ty))
+        };
         match self.place(ordinal) {
             Ok(at) => opened(at).is_some_and(|slot| slot.column.is_present()),
             Err(slot) => self.memory.is_none() || self.rows() <= QUICKLY_ENCODED || slot.get().is_some(),
@@ -368,7 +371,7 @@ impl Segment {
         };
         let (footer, column) = (self.stored.opened()?.footers.get(at), self.def.columns.get(ordinal));
         let (Some(footer), Some(column)) = (footer, column) else { return Err(self.no_column(ordinal)) };
-        if footer.ty != column.ty {
+        if !self.def.layout.can_read(&footer.ty, &column.ty) {
             return Err(self.column_error(ordinal, &format!("it has type {} instead of {}", footer.ty, column.ty)));
         }
         Ok(footer)

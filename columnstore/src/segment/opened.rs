@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering, fence};
 use std::sync::{Arc, LazyLock, OnceLock};
 use std::time::Instant;
 
+use arrow::datatypes::DataType;
 use parking_lot::Mutex;
 
 use super::file::{Repairs, SegmentFile};
@@ -34,6 +35,10 @@ pub(super) struct ColumnSlot {
     /// The pin of a column that was borrowed from the segment.
     pub borrowed: OnceLock<Arc<Column>>,
     pub children: Vec<ColumnSlot>,
+    /// The type in which it is read, if that is wider than the stored one.
+    wide: Option<DataType>,
+    /// The same column in another type. Snapshots from before and after a widening share the file.
+    next: OnceLock<Box<ColumnSlot>>,
 }
 
 impl ColumnSlot {
@@ -41,8 +46,18 @@ impl ColumnSlot {
         ColumnSlot {
             column: Cached::default(),
             borrowed: OnceLock::new(),
+            wide: None,
+            next: OnceLock::new(),
             children: footer.children.iter().map(ColumnSlot::new).collect(),
         }
+    }
+
+    /// The slot that reads a top-level column in the type of its table.
+    pub fn of_type(&self, footer: &ColumnFooter, ty: &DataType) -> &ColumnSlot {
+        if !ty.is_numeric() || self.wide.as_ref().unwrap_or(&footer.ty) == ty {
+            return self;
+        }
+        self.next.get_or_init(|| Box::new(ColumnSlot { wide: Some(ty.clone()), ..ColumnSlot::new(footer) })).of_type(footer, ty)
     }
 
     /// Opens the column with its descendants; `Err` describes the damage.
@@ -58,12 +73,15 @@ impl ColumnSlot {
         }
         let children = self.children.iter().zip(&footer.children).map(|(slot, footer)| slot.open(file, footer, group, repairs));
         let children = children.collect::<std::result::Result<Vec<_>, _>>()?;
-        let column = Column::open(file, footer, &children.iter().map(Arc::as_ref).collect::<Vec<_>>(), repairs)?;
+        let mut column = Column::open(file, footer, &children.iter().map(Arc::as_ref).collect::<Vec<_>>(), repairs)?;
+        if let Some(ty) = &self.wide {
+            Arc::get_mut(&mut column.encoded).ok_or("it cannot be widened")?.widen_to(ty);
+        }
         Ok(self.column.insert(column, COLUMN_BYTES + BLOCK_BYTES * (footer.zone.rows as usize / crate::BLOCK_ROWS), group))
     }
 
     fn is_used(&self) -> bool {
-        self.column.was_filled() || self.children.iter().any(ColumnSlot::is_used)
+        self.column.was_filled() || self.children.iter().chain(self.next.get().map(Box::as_ref)).any(ColumnSlot::is_used)
     }
 }
 
