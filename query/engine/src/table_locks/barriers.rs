@@ -19,7 +19,7 @@ use super::{SessionId, State, TableLocks};
 use crate::Result;
 
 /// A barrier is lifted this long after its last request. A statement that takes longer has locked its tables.
-const LIFETIME: Duration = Duration::from_secs(1);
+const LIFETIME: Duration = Duration::from_secs(2);
 /// How often a session that is held back checks for that.
 const EXPIRY_CHECK: Duration = Duration::from_millis(50);
 /// Older transactions are waited for only if they have used one of the tables.
