@@ -17,6 +17,7 @@ pub mod write;
 /// Items that Stoa's other crates need, and that carry no promise of compatibility.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::operators::scan::indexes::explain::explain_access_paths;
     pub use crate::operators::scan::keys::shard_hashes_with;
     pub use crate::query::entry::{Execution, ParameterValues, PreparedQuery};
 }
@@ -36,7 +37,8 @@ pub use expression::sequences::{SequenceScope, SequenceSource};
 pub use expression::{Parameters, literal};
 pub use operators::external::{ExternalRows, ExternalTable};
 pub use operators::files::{file_table, load_target, loaded_files};
-pub use operators::scan::keys::{explain_indexes, scan_shard_hashes};
+pub use operators::scan::indexes::explain::explain_indexes;
+pub use operators::scan::keys::scan_shard_hashes;
 pub use operators::scan::statistics::table_statistics;
 pub use query::admission::{Admission, AdmissionLimits, AdmissionPermit};
 pub use query::delivery::{Tables, stream_query, stream_query_on};

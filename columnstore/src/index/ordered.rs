@@ -224,12 +224,12 @@ impl Search {
     }
 }
 
-/// Bisects a range. The first element is tried first, because the end of a key range is usually close to its start.
+/// Bisects a range. Its first two elements are tried first, because the end of a key range is usually close to its start.
 fn first_failing(mut range: Range<usize>, mut holds: impl FnMut(usize) -> Option<bool>) -> Option<usize> {
-    let mut at = range.start;
+    let (first, mut at) = (range.start, range.start);
     while !range.is_empty() {
         range = if holds(at)? { at + 1..range.end } else { range.start..at };
-        at = range.start.midpoint(range.end);
+        at = if at == first { at + 1 } else { range.start.midpoint(range.end) };
     }
     Some(range.start)
 }

@@ -14,7 +14,7 @@ use crate::operators::aggregate::{
 use crate::operators::first_groups::GroupFilter;
 use crate::operators::project::Output;
 use crate::operators::pushed_key::PushedKey;
-use crate::operators::scan::asks_for_extremes;
+use crate::operators::scan::{FirstRows, asks_for_extremes};
 use crate::operators::sink::{AggregateSink, Sink};
 use crate::pipeline::later::{GroupOutput, Later};
 use crate::pipeline::range_groups::RangeGroups;
@@ -66,6 +66,7 @@ impl Executor<'_> {
 
     /// Runs the input of an aggregation into states, one per worker that took part: the input in a scope, or a fragment once a partition.
     pub fn aggregate_states(&self, plan: &Plan, aggregate: &Aggregate, scope: Option<&Scope>) -> Result<Grouped> {
+        self.passing.read_only(FirstRows::of_aggregate(aggregate));
         // A limit counts the groups in a table, and coarser grouping sets are made of them.
         let needs_table = self.passing.enough(plan) < usize::MAX || !aggregate.grouping_sets.is_empty();
         let rows = Some(self.local_rows(&aggregate.input)).filter(|rows| *rows > MANY_ROWS && !needs_table);

@@ -33,7 +33,9 @@ impl<'a> BoundedScan<'a> {
         paths: Paths,
     ) -> Result<BoundedScan<'a>> {
         let (limit, left) = (exec.passing.enough(plan), budget.rows.left());
-        if limit > left && scan.filters.is_empty() && input.filters.is_empty() && input.table.rows() > left as u64 {
+        let is_large = limit > left && scan.filters.is_empty() && input.filters.is_empty() && input.table.rows() > left as u64;
+        let first = exec.passing.first_rows(plan);
+        if is_large && first.is_none() {
             return Err(declined());
         }
         if budget.mode == Mode::Start {
@@ -42,7 +44,8 @@ impl<'a> BoundedScan<'a> {
             exec.reads.add(&input.table);
         }
         let mut source = ScanSource::without_morsels(plan.id, scan, input, paths)?;
-        let is_complete = source.select_morsels(budget.effort())?;
+        let is_complete = first.is_some_and(|first| source.select_first(scan, input, &first, budget.effort(), &exec.ctx.cancel))
+            || !is_large && source.select_morsels(budget.effort())?;
         if !is_complete && limit > left {
             return Err(declined());
         }

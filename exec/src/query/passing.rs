@@ -9,6 +9,7 @@ use stoa_plan::{Aggregate, ExchangeKind, Node, NodeId, Phase, Plan, SortKey};
 use crate::Result;
 use crate::context::held::Rows;
 use crate::operators::first_groups::FirstGroups;
+use crate::operators::scan::FirstRows;
 
 /// How many rows a limit reads of its input.
 pub(crate) fn read_by(fetch: Option<u64>, skip: u64) -> usize {
@@ -30,6 +31,8 @@ pub(crate) struct Passing {
     enough: Mutex<HashMap<NodeId, usize>>,
     /// Aggregations of which only the groups with the first keys are read.
     first: Mutex<HashMap<NodeId, Arc<FirstGroups>>>,
+    /// Scans of which only the first rows in some order are read.
+    first_rows: Mutex<Vec<Arc<FirstRows>>>,
 }
 
 impl Passing {
@@ -54,8 +57,9 @@ impl Passing {
         self.enough.lock().insert(aggregate.id, groups);
     }
 
-    /// Remembers that a sort reads the first rows of its input, if these are groups that their keys decide on.
+    /// Remembers that a sort reads the first rows of its input, if these are those of a scan, or groups that their keys decide on.
     pub fn read_first(&self, input: &Plan, keys: &[SortKey], rows: usize) -> Result<()> {
+        self.read_only(FirstRows::of_sort(input, keys, rows));
         if let Node::Aggregate(aggregate) = &input.node
             && let Some(of_rows) = if aggregate.phase == Phase::Final { partial_of(aggregate) } else { Some(input) }
             && let Some(first) = FirstGroups::new(aggregate, input.rows, keys, rows)?
@@ -63,6 +67,20 @@ impl Passing {
             self.first.lock().entry(of_rows.id).or_insert_with(|| Arc::new(first));
         }
         Ok(())
+    }
+
+    /// Remembers which rows of a scan are read, if these are not all.
+    pub fn read_only(&self, first: Option<FirstRows>) {
+        if let Some(first) = first {
+            let mut all = self.first_rows.lock();
+            all.retain(|known| known.node != first.node);
+            all.push(Arc::new(first));
+        }
+    }
+
+    /// These rows.
+    pub fn first_rows(&self, scan: &Plan) -> Option<Arc<FirstRows>> {
+        self.first_rows.lock().iter().find(|first| first.node == scan.id).cloned()
     }
 
     /// The groups of an aggregation that are read, if these are not all.

@@ -3,7 +3,7 @@
 use stoa_plan::{ColumnId, Expr, FilterId, Plan, Scan};
 
 use crate::Result;
-use crate::operators::scan::{Paths, ScanInput, ScanSource};
+use crate::operators::scan::{Effort, Paths, ScanInput, ScanSource};
 use crate::pipeline::{Pipeline, Source};
 use crate::query::bounded_scan::BoundedScan;
 use crate::query::executor::{Executor, Scope};
@@ -45,6 +45,8 @@ impl Executor<'_> {
         source.limit_batches(self.ctx.memory.buffer_bytes());
         if !self.row_subsets.is_empty() {
             source.restrict(&self.row_subsets);
+        } else if let Some(first) = self.passing.first_rows(plan) {
+            source.select_first(scan, &input, &first, Effort::UNLIMITED, &self.ctx.cancel);
         }
         source.max_workers = self.scan_workers;
         let layout = source.layout(&input);

@@ -6,6 +6,7 @@ use stoa_plan::{Node, Phase, Plan, Query};
 
 use crate::Settings;
 use crate::expression::Templates;
+use crate::operators::scan::FirstRows;
 use crate::query::output_schema;
 use crate::query::required::Required;
 use crate::query::top::Top;
@@ -42,6 +43,8 @@ impl Outlook {
             Node::Recursive(_) | Node::Repeat { .. } | Node::Generate(_) => Outlook::Excluded,
             // The optimizer has found the states of a view cheaper than the rows.
             Node::Aggregate(aggregate) if matches!(aggregate.phase, Phase::View(_)) => Outlook::Large,
+            // Only the scan knows whether an index finds these rows. Without one it soon declines.
+            _ if FirstRows::of(plan).is_some_and(|first| first.rows as f64 <= MANY_ROWS) => Outlook::Small,
             Node::Aggregate(aggregate) => Outlook::of_rows(&aggregate.input),
             Node::Window(window) => Outlook::of_rows(&window.input),
             Node::Sort { input, .. } => Outlook::of_rows(input),

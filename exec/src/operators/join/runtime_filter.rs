@@ -28,7 +28,7 @@ pub(crate) const MOST_STRINGS: usize = 10_000;
 const MOST_STRING_BYTES: usize = 1 << 20;
 
 /// The most integer keys that are looked up in an index.
-const MOST_LISTED: usize = 4096;
+pub(crate) const MOST_LISTED: usize = 4096;
 
 /// The keys of a run-time filter.
 #[derive(Clone)]

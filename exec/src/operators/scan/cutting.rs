@@ -9,6 +9,14 @@ pub(super) const MORSEL_BLOCKS: std::ops::RangeInclusive<usize> = 8..=64;
 /// Morsels that each worker should get at least.
 const MORSELS_PER_WORKER: usize = 8;
 
+impl Morsel {
+    /// The blocks from one row to another of a segment with `all` rows.
+    pub(super) fn around(segment: usize, first: u32, last: u32, all: usize) -> Morsel {
+        let first_row = first as usize / BLOCK_ROWS * BLOCK_ROWS;
+        Morsel { segment, first_row, rows: all.min((last as usize + 1).next_multiple_of(BLOCK_ROWS)) - first_row }
+    }
+}
+
 /// Cuts segments with so many rows into morsels. The last ones shrink, so that the workers finish together.
 pub(super) fn morsels(segments: &[usize], workers: usize) -> Vec<Morsel> {
     let (least, mut left) = (*MORSEL_BLOCKS.start(), segments.iter().sum::<usize>());

@@ -23,6 +23,7 @@ impl ScanSource {
         for path in self.segments.iter().filter_map(path).chain(self.skips_runs.then_some(0)).collect::<BTreeSet<_>>() {
             recorder.note(self.node, format!("searched index {}", self.indexes.describe(path, &self.table.def)));
         }
+        self.walked.iter().for_each(|index| recorder.note(self.node, format!("searched index {index}")));
         for (index, predicate) in self.predicates.iter().enumerate() {
             if let Some(encodings) = self.encodings(predicate.ordinal) {
                 let name = &self.table.def.columns[predicate.ordinal].name;

@@ -1,53 +1,68 @@
-//! The keys that a scan's filters allow, as hashes. They select partitions by the shard key, and rows by indexes.
+//! The keys that a scan's filters allow: as hashes, for shard keys and unique keys, and as ranges, for ordered indexes.
 //!
-//! Both yield a superset of the matching rows, so the scan still applies every filter.
+//! Both describe a superset of the matching rows, so the scan still applies every filter.
 
 use std::borrow::Cow;
+use std::sync::{Arc, OnceLock};
 
-use roaring::RoaringBitmap;
-use stoa_columnstore::{Datum, Predicate, Segment, TableDef, value_hash};
+use stoa_columnstore::internal::KeyRanges;
+use stoa_columnstore::{Datum, Predicate, value_hash};
 use stoa_kernels::hash::combine;
 use stoa_plan::types::KeyColumn;
 use stoa_plan::{BinaryOp, Collation, Expr, Scan, ScanColumn};
 
 use super::only_column;
 use crate::Settings;
-use crate::expression::{Parameters, native_predicate};
+use crate::expression::{Parameters, key_predicate, native_predicate};
 
 /// The most combinations of several value lists in a composite key.
 const MOST_COMBINATIONS: usize = 16 * 1024;
-/// A probe, or reading a row that it finds, costs about as much as scanning this many rows.
-const ROWS_PER_PROBE: usize = 64;
-/// This many probes and candidates are cheap in a segment of any size.
-const FEW: usize = 16;
+/// ORs within ANDs within ORs are multiplied out to this depth, and to this many branches.
+const MOST_NESTED: usize = 16;
 
-/// A conjunction: each of these columns has a value with one of its hashes.
-#[derive(Default)]
-struct Equalities(Vec<(KeyColumn, Vec<u64>)>);
+/// A condition on one column. With a collation, it is on the keys of the column.
+struct Term {
+    column: KeyColumn,
+    predicate: Predicate,
+    /// Those of its values, if it is an equality or a list.
+    hashes: Option<Vec<u64>>,
+    ranges: OnceLock<Option<KeyRanges>>,
+}
 
-impl Equalities {
-    /// With a collation, the predicate is on the keys of the column.
-    fn add(&mut self, column: &ScanColumn, collation: Option<Collation>, predicate: &Predicate) {
-        let values = match predicate {
-            Predicate::In(values) => &values[..],
-            Predicate::Range { low: Some((low, true)), high: Some(high) } if is_point(low, high) => std::slice::from_ref(low),
-            _ => return,
+impl Term {
+    fn applies_to(&self, column: KeyColumn) -> bool {
+        self.column == column
+            || self.column.ordinal == column.ordinal && matches!(self.predicate, Predicate::IsNull | Predicate::IsNotNull)
+    }
+}
+
+/// Conditions that all hold.
+#[derive(Clone, Default)]
+pub(super) struct Conjunction(Vec<Arc<Term>>);
+
+impl Conjunction {
+    fn add(&mut self, column: &ScanColumn, collation: Option<Collation>, predicate: Predicate) {
+        let values = match &predicate {
+            Predicate::In(values) => Some(&values[..]),
+            Predicate::Range { low: Some((low, true)), high: Some(high) } if is_point(low, high) => {
+                Some(std::slice::from_ref(low))
+            }
+            Predicate::Range { .. } | Predicate::IsNull | Predicate::IsNotNull => None,
+            Predicate::NotEqual(_) | Predicate::KeySet(_) | Predicate::Function(_) => return,
         };
         // NaNs are equal whatever their bits are.
-        if !values.iter().any(|value| matches!(value, Datum::Float(value) if value.is_nan())) {
-            let ty = column.field.ty.to_arrow();
-            self.0.push((
-                KeyColumn { ordinal: column.ordinal, collation, prefix: None },
-                distinct(values.iter().map(|value| value_hash(&ty, value)).collect()),
-            ));
-        }
+        let values = values.filter(|values| !values.iter().any(|value| matches!(value, Datum::Float(value) if value.is_nan())));
+        let ty = column.field.ty.to_arrow();
+        let hashes = values.map(|values| distinct(values.iter().map(|value| value_hash(&ty, value)).collect()));
+        let column = KeyColumn { ordinal: column.ordinal, collation, prefix: None };
+        self.0.push(Arc::new(Term { column, predicate, hashes, ranges: OnceLock::new() }));
     }
 
     /// The hashes of a key, if this and another conjunction together fix all of its columns.
-    fn hashes(&self, other: &Equalities, mut key: impl Iterator<Item = KeyColumn>) -> Option<Vec<u64>> {
+    pub fn hashes(&self, other: &Conjunction, mut key: impl Iterator<Item = KeyColumn>) -> Option<Vec<u64>> {
         let of_column = |column: KeyColumn| {
-            let lists = self.0.iter().chain(&other.0).filter(|(own, _)| *own == column);
-            lists.map(|(_, hashes)| hashes).min_by_key(|hashes| hashes.len())
+            let terms = self.0.iter().chain(&other.0).filter(|term| term.column == column);
+            terms.filter_map(|term| term.hashes.as_ref()).min_by_key(|hashes| hashes.len())
         };
         let first = key.next()?;
         key.try_fold(of_column(first)?.clone(), |mut before, column| {
@@ -56,10 +71,44 @@ impl Equalities {
                 *hash = combine(*hash, *next);
                 return Some(before);
             }
-            let fits = before.len() * next.len() <= MOST_COMBINATIONS.max(before.len()).max(next.len());
-            fits.then(|| distinct(before.iter().flat_map(|a| next.iter().map(move |b| combine(*a, *b))).collect()))
+            may_combine(before.len(), next.len())
+                .then(|| distinct(before.iter().flat_map(|a| next.iter().map(move |b| combine(*a, *b))).collect()))
         })
     }
+
+    /// The values that a column can have under this and another conjunction; `None` if it can have any.
+    fn values<'a>(&'a self, other: &'a Conjunction, column: KeyColumn) -> Option<Cow<'a, KeyRanges>> {
+        let terms = self.0.iter().chain(&other.0).filter(|term| term.applies_to(column));
+        let sets = terms.filter_map(|term| term.ranges.get_or_init(|| KeyRanges::of(&term.predicate)).as_ref());
+        sets.map(Cow::Borrowed).reduce(|a, b| Cow::Owned(a.intersection(&b)))
+    }
+
+    /// The same for a key: lists of values for its first columns, and ranges for the next.
+    pub fn bounds(&self, other: &Conjunction, key: &[KeyColumn]) -> Option<KeyBounds> {
+        let (mut ranges, mut columns) = (self.values(other, *key.first()?)?.into_owned(), 1);
+        while columns < key.len()
+            && ranges.are_points()
+            && let Some(next) = self.values(other, key[columns]).filter(|next| may_combine(ranges.count(), next.count()))
+        {
+            (ranges, columns) = (ranges.followed_by(&next), columns + 1);
+        }
+        Some(KeyBounds { ranges, columns })
+    }
+
+    pub fn mentions(&self, ordinal: u32) -> bool {
+        self.0.iter().any(|term| term.column.ordinal == ordinal)
+    }
+}
+
+/// The keys that matching rows can have in an index.
+pub(super) struct KeyBounds {
+    pub ranges: KeyRanges,
+    /// How many leading columns the ranges depend on.
+    pub columns: usize,
+}
+
+fn may_combine(a: usize, b: usize) -> bool {
+    a * b <= MOST_COMBINATIONS.max(a).max(b)
 }
 
 fn is_point(low: &Datum, high: &(Datum, bool)) -> bool {
@@ -69,21 +118,10 @@ fn is_point(low: &Datum, high: &(Datum, bool)) -> bool {
     }
 }
 
-fn distinct<T: Ord>(mut values: Vec<T>) -> Vec<T> {
+pub(super) fn distinct<T: Ord>(mut values: Vec<T>) -> Vec<T> {
     values.sort_unstable();
     values.dedup();
     values
-}
-
-/// An equality or IN list on the collation key of a column, with the column in place of its key.
-fn on_collation_key(filter: &Expr) -> Option<(Expr, Collation)> {
-    let (Expr::Binary { op: BinaryOp::Eq, left: key, .. } | Expr::InList { input: key, .. }) = filter else { return None };
-    let (column, collation) = key.as_collation_key().filter(|(text, _)| text.as_column().is_some())?;
-    let mut plain = filter.clone();
-    if let Expr::Binary { left: key, .. } | Expr::InList { input: key, .. } = &mut plain {
-        **key = column.clone();
-    }
-    Some((plain, collation))
 }
 
 /// The operands of nested ANDs or ORs.
@@ -98,52 +136,89 @@ fn operands(expr: &Expr, of: BinaryOp) -> Vec<&Expr> {
     found
 }
 
-/// The equalities among the filters of a scan.
+/// Finds the conditions in filters. Their errors are left to their evaluation.
+struct Recognizer<'a> {
+    scan: &'a Scan,
+    parameters: &'a Parameters,
+    settings: &'a Settings,
+}
+
+impl Recognizer<'_> {
+    /// Adds an expression to a conjunction, if it is a condition on one column.
+    fn add_term(&self, expr: &Expr, to: &mut Conjunction) -> Option<()> {
+        let column = only_column(self.scan, expr)?;
+        match key_predicate(expr, column, self.parameters, self.settings) {
+            Some((collation, predicate)) => to.add(column, Some(collation), predicate),
+            None => to.add(column, None, native_predicate(expr, column, self.parameters, self.settings).ok()??),
+        }
+        Some(())
+    }
+
+    /// Conjunctions of which one holds if an OR does; `None` if a branch has no condition.
+    fn branches(&self, expr: &Expr, depth: usize) -> Option<Vec<Conjunction>> {
+        if depth > MOST_NESTED || !matches!(expr, Expr::Binary { op: BinaryOp::Or, .. }) {
+            return None;
+        }
+        let mut all = vec![];
+        for branch in operands(expr, BinaryOp::Or) {
+            let (mut terms, mut nested) = (Conjunction::default(), None);
+            for operand in operands(branch, BinaryOp::And) {
+                if self.add_term(operand, &mut terms).is_none() && nested.is_none() {
+                    nested = self.branches(operand, depth + 1).filter(|inner| inner.len() <= MOST_NESTED);
+                }
+            }
+            match nested {
+                Some(nested) => all.extend(nested.iter().map(|inner| Conjunction([&terms.0[..], &inner.0].concat()))),
+                None if terms.0.is_empty() => return None,
+                None => all.push(terms),
+            }
+        }
+        Some(all)
+    }
+}
+
+/// The conditions on single columns among the filters of a scan.
 #[derive(Default)]
 pub(super) struct KeyConditions {
-    common: Equalities,
+    pub common: Conjunction,
     /// The branches of each OR.
-    disjunctions: Vec<Vec<Equalities>>,
+    pub disjunctions: Vec<Vec<Conjunction>>,
 }
 
 impl KeyConditions {
     /// Those that are known before the query runs.
-    fn of(scan: &Scan, parameters: &Parameters) -> KeyConditions {
+    pub fn of(scan: &Scan, parameters: &Parameters) -> KeyConditions {
         let mut keys = KeyConditions::default();
         scan.filters.iter().for_each(|filter| keys.add_filter(scan, filter, parameters, &Settings::default()));
         keys
     }
 
     pub fn add(&mut self, column: &ScanColumn, predicate: &Predicate) {
-        self.common.add(column, None, predicate);
+        self.add_keys(column, None, predicate);
     }
 
-    /// Adds a conjunct. Its errors are left to its evaluation.
+    /// With a collation, the predicate is on the keys of the column.
+    pub fn add_keys(&mut self, column: &ScanColumn, collation: Option<Collation>, predicate: &Predicate) {
+        self.common.add(column, collation, predicate.clone());
+    }
+
+    /// Adds a conjunct.
     pub fn add_filter(&mut self, scan: &Scan, filter: &Expr, parameters: &Parameters, settings: &Settings) {
-        let native = |expr: &Expr| {
-            let column = only_column(scan, expr)?;
-            let (expr, collation) = on_collation_key(expr)
-                .map_or((Cow::Borrowed(expr), None), |(expr, collation)| (Cow::Owned(expr), Some(collation)));
-            Some((column, collation, native_predicate(&expr, column, parameters, settings).ok()??))
-        };
-        let branch = |branch: &Expr| {
-            let mut found = Equalities::default();
-            for (column, collation, predicate) in operands(branch, BinaryOp::And).into_iter().filter_map(native) {
-                found.add(column, collation, &predicate);
-            }
-            (!found.0.is_empty()).then_some(found)
-        };
-        if let Some((column, collation, predicate)) = native(filter) {
-            self.common.add(column, collation, &predicate);
-        } else if let Expr::Binary { op: BinaryOp::Or, .. } = filter {
-            self.disjunctions.extend(operands(filter, BinaryOp::Or).into_iter().map(branch).collect::<Option<Vec<_>>>());
+        let recognizer = Recognizer { scan, parameters, settings };
+        if recognizer.add_term(filter, &mut self.common).is_none() {
+            self.disjunctions.extend(recognizer.branches(filter, 0));
         }
+    }
+
+    /// Whether any condition is on a column.
+    pub fn mentions(&self, ordinal: u32) -> bool {
+        self.common.mentions(ordinal) || self.disjunctions.iter().flatten().any(|branch| branch.mentions(ordinal))
     }
 
     /// The hashes that a key can have in a matching row; `None` if it can have any.
     pub fn hashes(&self, key: impl Iterator<Item = KeyColumn> + Clone) -> Option<Vec<u64>> {
-        let common = self.common.hashes(&Equalities::default(), key.clone());
-        let of_branches = move |branches: &Vec<Equalities>| {
+        let common = self.common.hashes(&Conjunction::default(), key.clone());
+        let of_branches = move |branches: &Vec<Conjunction>| {
             let mut all = vec![];
             for branch in branches {
                 all.extend(self.common.hashes(branch, key.clone()).filter(|_| all.len() <= MOST_COMBINATIONS + branches.len())?);
@@ -153,99 +228,26 @@ impl KeyConditions {
         common.into_iter().chain(self.disjunctions.iter().filter_map(of_branches)).min_by_key(Vec::len)
     }
 
-    /// The indexes of a table that can find all matching rows.
-    pub fn index_filter(&self, def: &TableDef) -> IndexFilter {
-        let (mut paths, mut last) = (vec![], None);
-        for (index, (name, key)) in def.index_keys().enumerate() {
-            // Only the longest prefix of an index is used.
-            let is_prefix = last.is_some_and(|(of, longer): (&str, &[u32])| of == name && longer.starts_with(key));
-            if !is_prefix && let Some(hashes) = self.hashes(def.key_columns(key)) {
-                paths.push(vec![Probe { index, key: key.to_vec(), hashes }]);
-                last = Some((name, key));
+    /// The same as ranges.
+    pub fn bounds(&self, key: &[KeyColumn]) -> Option<KeyBounds> {
+        let of_branches = |branches: &Vec<Conjunction>| {
+            let (mut sets, mut columns, mut left) = (vec![], 0, MOST_COMBINATIONS + branches.len());
+            for branch in branches {
+                let own = key.iter().any(|column| branch.mentions(column.ordinal)).then(|| self.common.bounds(branch, key))??;
+                (columns, left) = (own.columns.max(columns), left.checked_sub(own.ranges.count())?);
+                sets.push(own.ranges);
             }
-        }
-        let unions = self.disjunctions.iter().filter(|branches| branches.len() <= FEW);
-        for probes in
-            unions.filter_map(|branches| branches.iter().map(|branch| self.probe(branch, def)).collect::<Option<Vec<_>>>())
-        {
-            if probes.iter().any(|probe| probe.index != probes[0].index) {
-                paths.push(probes);
-            }
-        }
-        IndexFilter { paths }
+            Some(KeyBounds { ranges: KeyRanges::union(sets), columns })
+        };
+        let all =
+            self.common.bounds(&Conjunction::default(), key).into_iter().chain(self.disjunctions.iter().filter_map(of_branches));
+        all.reduce(|a, b| KeyBounds { ranges: a.ranges.intersection(&b.ranges), columns: a.columns.max(b.columns) })
     }
 
-    /// The first index that finds the rows of one branch of an OR.
-    fn probe(&self, branch: &Equalities, def: &TableDef) -> Option<Probe> {
-        let mut keys = def.index_keys().enumerate();
-        keys.find_map(|(index, (_, key))| {
-            Some(Probe { index, hashes: self.common.hashes(branch, def.key_columns(key))?, key: key.to_vec() })
-        })
+    /// The values that a column can have, if they are a list.
+    pub fn points(&self, column: KeyColumn) -> Option<KeyRanges> {
+        Some(self.bounds(&[column])?.ranges).filter(KeyRanges::are_points)
     }
-}
-
-/// Keys to look up in one index.
-struct Probe {
-    /// Its position in [`TableDef::index_keys`].
-    index: usize,
-    key: Vec<u32>,
-    hashes: Vec<u64>,
-}
-
-/// The access paths of a scan. The probes of any one path together find all matching rows.
-#[derive(Default)]
-pub(super) struct IndexFilter {
-    paths: Vec<Vec<Probe>>,
-}
-
-/// The rows of a segment that an access path found.
-pub(super) struct Candidates {
-    pub path: usize,
-    /// Ascending.
-    pub rows: Vec<u32>,
-}
-
-impl IndexFilter {
-    /// The most keys that are looked up in a segment.
-    pub fn keys(&self) -> usize {
-        self.paths.iter().flatten().map(|probe| probe.hashes.len()).sum()
-    }
-
-    /// The columns and the hash of the first path, if that looks up a single key.
-    pub fn single_key(&self) -> Option<(&[u32], u64)> {
-        let [Probe { key, hashes, .. }] = &self.paths.first()?[..] else { return None };
-        if let [hash] = hashes[..] { Some((key, hash)) } else { None }
-    }
-
-    /// The rows that the most selective path finds; `None` if scanning the segment is cheaper.
-    pub fn candidates(&self, segment: &Segment, deleted: Option<&RoaringBitmap>) -> Option<Candidates> {
-        let (mut best, mut most) = (None, (segment.rows() / ROWS_PER_PROBE).max(FEW));
-        for (path, probes) in self.paths.iter().enumerate() {
-            let found = probes.iter().try_fold(vec![], |before: Vec<u32>, Probe { key, hashes, .. }| {
-                let left = most.checked_sub(before.len()).filter(|left| hashes.len() <= *left)?;
-                let rows = segment.live_candidates(key, hashes, left, deleted)?;
-                Some(if before.is_empty() { rows } else { distinct([before, rows].concat()) })
-            });
-            let Some(rows) = found else { continue };
-            most = rows.len();
-            best = Some(Candidates { path, rows });
-            if most <= FEW {
-                break;
-            }
-        }
-        best
-    }
-
-    /// The indexes of a path and their columns, for EXPLAIN.
-    pub fn describe(&self, path: usize, def: &TableDef) -> String {
-        let used = def.index_keys().enumerate().filter(|(index, _)| self.paths[path].iter().any(|probe| probe.index == *index));
-        used.map(|(_, (name, key))| describe_index(def, name, key)).collect::<Vec<_>>().join(" or ")
-    }
-}
-
-fn describe_index(def: &TableDef, name: &str, key: &[u32]) -> String {
-    let columns: Vec<&str> = key.iter().map(|ordinal| def.columns[*ordinal as usize].name.as_str()).collect();
-    format!("{name} ({})", columns.join(", "))
 }
 
 /// The hashes that the shard key can have in the rows of a scan; `None` if it can have any.
@@ -258,11 +260,4 @@ pub fn scan_shard_hashes(scan: &Scan) -> Option<Vec<u64>> {
 #[must_use]
 pub fn shard_hashes_with(scan: &Scan, parameters: &Parameters) -> Option<Vec<u64>> {
     KeyConditions::of(scan, parameters).hashes(scan.shard_key.iter().copied().map(KeyColumn::decode))
-}
-
-/// The lines of EXPLAIN that name the indexes which the filters of a scan can use.
-#[must_use]
-pub fn explain_indexes(scan: &Scan, def: &TableDef) -> Vec<String> {
-    let filter = KeyConditions::of(scan, &Parameters::default()).index_filter(def);
-    (0..filter.paths.len()).map(|path| format!("index: {}", filter.describe(path, def))).collect()
 }

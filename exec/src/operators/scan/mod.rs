@@ -10,6 +10,7 @@ mod cutting;
 mod describe;
 mod encoded;
 mod extremes;
+pub(crate) mod indexes;
 pub(crate) mod key_ranges;
 pub(crate) mod keys;
 mod morsel;
@@ -42,7 +43,9 @@ use compound::Compound;
 use cutting::MORSEL_BLOCKS;
 pub(crate) use encoded::EncodedMorsel;
 pub(crate) use extremes::asks_for_extremes;
-use keys::{IndexFilter, KeyConditions};
+use indexes::IndexFilter;
+pub(crate) use indexes::first_rows::FirstRows;
+use keys::KeyConditions;
 pub(crate) use morsel::ScanState;
 pub(crate) use paths::Paths;
 use paths::SegmentPaths;
@@ -73,6 +76,8 @@ pub(crate) struct ScanSource {
     /// Conjuncts of the residual that segments may decide, with their positions among the filters.
     compounds: Vec<(usize, Compound)>,
     indexes: IndexFilter,
+    /// The indexes that were walked to find its rows, for a profile.
+    walked: Vec<String>,
     paths: Paths,
     residual: Option<Residual>,
     /// The counters of the blocks that are in no morsel.
@@ -229,14 +234,14 @@ impl ScanInput<'_> {
     }
 
     /// The segments that can hold matching rows, and the counters of the runs in memory that an index excludes.
-    fn segments(&self, scan: &Scan, conditions: &KeyConditions, indexes: &IndexFilter) -> (Vec<SegmentSource>, ScanCounters) {
+    fn segments(&self, scan: &Scan, indexes: &IndexFilter) -> (Vec<SegmentSource>, ScanCounters) {
         let (table, mut segments, mut pruned) = (&self.table, Vec::new(), ScanCounters::default());
         let mut skipped = |rows| pruned.add(&selective::pruned(rows, &[], true, true));
         let partitions = self.partition.filter(|_| !scan.reference).map_or(0..table.partitions.len(), |one| one..one + 1);
         let key = indexes.single_key();
         let hashes = match key {
             Some((columns, hash)) if columns == table.def.shard_key => Some(vec![hash]),
-            _ => conditions.hashes(table.def.key_columns(&table.def.shard_key)),
+            _ => indexes.conditions().hashes(table.def.key_columns(&table.def.shard_key)),
         };
         for partition in partitions.filter(|partition| hashes.as_ref().is_none_or(|hashes| table.may_hold(*partition, hashes))) {
             let units = match key.filter(|_| self.selective) {
@@ -298,8 +303,8 @@ impl ScanSource {
         predicates.sort_by_key(|own| predicates::guess(&own.predicate));
         let conditions = if settings.no_fast_paths { KeyConditions::default() } else { conditions };
         let outputs: Vec<usize> = input.columns.iter().map(|column| column.ordinal as usize).collect();
-        let indexes = conditions.index_filter(&table.def);
-        let (segments, pruned) = input.segments(scan, &conditions, &indexes);
+        let indexes = IndexFilter::new(conditions, &table.def);
+        let (segments, pruned) = input.segments(scan, &indexes);
         Ok(ScanSource {
             node,
             table: table.clone(),
@@ -314,6 +319,7 @@ impl ScanSource {
             predicates,
             compounds,
             indexes,
+            walked: vec![],
             paths,
             skips_runs: pruned.blocks > 0,
             pruned,

@@ -35,6 +35,8 @@ pub(crate) struct ScanState {
     /// The segment of a morsel that is not finished.
     pub(super) entered: Option<usize>,
     pub(super) mask: Vec<u64>,
+    /// Instead of `morsel` and `mask`, a morsel with the rows of its segment that are yet to be read.
+    pub(super) listed: Option<(Morsel, Vec<u32>)>,
     /// Blocks of the morsel that are done.
     done: usize,
     /// A batch that is handed out in parts.
@@ -61,6 +63,7 @@ impl ScanSource {
             morsel: None,
             entered: None,
             mask: Vec::new(),
+            listed: None,
             done: 0,
             rest: None,
             passed: Selection::default(),
@@ -101,10 +104,16 @@ impl ScanSource {
         state.counters.blocks_by_index += candidates.map_or(0, |_| blocks);
         let subset = self.subset(morsel, candidates);
         let candidates = subset.as_deref().or(candidates);
-        (state.morsel, state.rest) = (None, None);
+        (state.morsel, state.listed, state.rest) = (None, None, None);
         if prepared.none || candidates.is_some_and(<[u32]>::is_empty) {
             state.counters.segments_skipped += u64::from(first && prepared.none);
             state.counters.blocks_skipped += blocks;
+            return Ok(());
+        }
+        if let Some(rows) = candidates.filter(|rows| (rows.len() > 1 || subset.is_some()) && self.reads_lists(prepared)) {
+            let is_live = |row: &u32| source.scanned.deleted.as_ref().is_none_or(|deleted| !deleted.contains(*row));
+            state.counters.blocks_skipped += blocks - blocks_with(rows) as u64;
+            state.listed = Some((morsel, rows.iter().copied().filter(is_live).collect()));
             return Ok(());
         }
         if let Some(rows) = subset.as_deref().filter(|rows| self.can_gather(morsel, prepared, rows.len())) {
@@ -220,6 +229,10 @@ impl ScanSource {
     }
 
     pub(super) fn next_rows(&self, state: &mut ScanState) -> Result<Option<Batch>> {
+        if let Some((morsel, rows)) = state.listed.take() {
+            let prepared = self.prepared(morsel.segment)?;
+            state.rest = Some(self.gather(morsel, &prepared, &rows, &mut state.counters)?).filter(|batch| batch.rows > 0);
+        }
         loop {
             if let Some(batch) = self.part(state) {
                 return Ok(Some(batch));
@@ -340,7 +353,7 @@ impl ScanSource {
     }
 
     /// Reads what the residual needs and keeps the rows that pass: the output columns among those that were read.
-    fn evaluate_residual(
+    pub(super) fn evaluate_residual(
         &self,
         piece: &Piece<'_>,
         residual: &Residual,
@@ -396,8 +409,12 @@ fn initial_mask(words: &mut Vec<u64>, morsel: Morsel, candidates: Option<&[u32]>
         let bit = *row as usize - morsel.first_row;
         words[bit / 64] |= 1 << (bit % 64);
     }
-    let blocks = candidates.chunk_by(|a, b| *a as usize / BLOCK_ROWS == *b as usize / BLOCK_ROWS).count();
-    (morsel.rows.div_ceil(BLOCK_ROWS) - blocks) as u64
+    (morsel.rows.div_ceil(BLOCK_ROWS) - blocks_with(candidates)) as u64
+}
+
+/// The number of blocks that some ascending rows are in.
+pub(super) fn blocks_with(rows: &[u32]) -> usize {
+    rows.chunk_by(|a, b| *a as usize / BLOCK_ROWS == *b as usize / BLOCK_ROWS).count()
 }
 
 /// As [`clear`] for a mask with so many ones. Returns how many are left.

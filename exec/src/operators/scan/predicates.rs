@@ -9,7 +9,7 @@ use stoa_plan::{DataType, Expr};
 
 use super::ScanSource;
 use super::compound::{Compound, PreparedCompound};
-use super::keys::{Candidates, IndexFilter};
+use super::indexes::{Candidates, IndexFilter};
 use super::paths::{Paths, SegmentPaths};
 use crate::Bounds;
 use crate::expression::in_sql_order;
@@ -178,7 +178,7 @@ impl Prepared {
         if !segment.is_in_memory() && !retain_undecided(&mut undecided, segment)? {
             return nothing(None);
         }
-        let mut candidates = indexes.candidates(segment, deleted);
+        let mut candidates = indexes.candidates(segment, deleted, may_open);
         if let Some(Candidates { rows, .. }) = &mut candidates {
             test_by_value(&mut undecided, rows, segment, may_open)?;
             if rows.is_empty() {
@@ -205,6 +205,11 @@ impl Prepared {
 /// Predicates with their indexes.
 type Undecided<'a> = Vec<(usize, &'a ScanPredicate)>;
 
+/// Whether the zone maps of a segment let any row pass.
+pub(super) fn may_match(predicates: &[ScanPredicate], segment: &Segment) -> stoa_columnstore::Result<bool> {
+    retain_undecided(&mut predicates.iter().enumerate().collect(), segment)
+}
+
 /// Keeps the predicates that the zone maps of a segment leave open. Returns false if no row passes.
 fn retain_undecided(predicates: &mut Undecided<'_>, segment: &Segment) -> stoa_columnstore::Result<bool> {
     let mut at = 0;
@@ -225,8 +230,7 @@ fn test_by_value(
     segment: &Segment,
     may_open: &dyn Fn(usize) -> bool,
 ) -> stoa_columnstore::Result<()> {
-    // Some encodings decode a block for each value.
-    let (few, mut at) = (if segment.is_in_memory() { 32 } else { 3 }, 0);
+    let (few, mut at) = (if segment.is_in_memory() { 32 } else { 256 }, 0);
     while let Some((_, p)) = predicates.get(at).filter(|_| (1..=few).contains(&rows.len())) {
         if (segment.is_in_memory() || may_open(p.ordinal)) && segment.retain_passing(p.ordinal, &p.predicate, rows)? {
             predicates.remove(at);

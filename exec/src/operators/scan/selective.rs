@@ -3,7 +3,7 @@
 use stoa_columnstore::{BLOCK_ROWS, Datum, Scanned, Verdict};
 use stoa_plan::ROW_ADDRESS;
 
-use super::morsel::first_selected;
+use super::morsel::{blocks_with, first_selected};
 use super::predicates::Prepared;
 use super::{MORSEL_BLOCKS, Morsel, ScanSource, ScanState};
 use crate::Result;
@@ -26,6 +26,11 @@ pub(crate) struct Effort {
     pub rows: usize,
     /// Whether it may use a column for the first time, which verifies all of its bytes.
     pub may_wait: bool,
+}
+
+impl Effort {
+    /// That of a scan on the workers.
+    pub const UNLIMITED: Effort = Effort { rows: usize::MAX, may_wait: true };
 }
 
 impl ScanSource {
@@ -52,10 +57,16 @@ impl ScanSource {
             };
             match &prepared.candidates {
                 _ if prepared.none => {}
-                Some(found) if !spend(CANDIDATE_COST * found.rows.len()) => return Ok(false),
+                Some(found) if !spend((CANDIDATE_COST * found.rows.len()).min(BLOCK_ROWS * blocks_with(&found.rows))) => {
+                    return Ok(false);
+                }
                 Some(found) => {
                     let block = |row: u32| row as usize / BLOCK_ROWS;
-                    let step = if found.rows.len() <= SPARSE { 1 } else { *MORSEL_BLOCKS.end() };
+                    let step = match found.rows.len() {
+                        _ if self.reads_lists(prepared) => usize::MAX,
+                        ..=SPARSE => 1,
+                        _ => *MORSEL_BLOCKS.end(),
+                    };
                     let groups = found.rows.chunk_by(|a, b| block(*a) / step == block(*b) / step);
                     self.morsels.extend(groups.map(|rows| blocks(block(rows[0]), block(rows[rows.len() - 1]))));
                     self.rows += found.rows.len();
@@ -76,6 +87,11 @@ impl ScanSource {
             self.pruned.add(&pruned(segment.rows(), &self.morsels[before..], prepared.none, prepared.candidates.is_some()));
         }
         Ok(true)
+    }
+
+    /// Whether the candidates of a segment are read together, because no filter needs a mask of them.
+    pub(super) fn reads_lists(&self, prepared: &Prepared) -> bool {
+        self.selective && prepared.is_unfiltered() && !self.yields_row_sets
     }
 
     /// The next block that has a live row and that no zone map excludes.
@@ -101,8 +117,9 @@ impl ScanSource {
 
     /// About how many bytes the selected rows of the current morsel take when decoded; `None` if they cannot be read with this effort.
     pub fn selected_bytes(&self, state: &ScanState, effort: Effort) -> Option<usize> {
-        let rows = stoa_kernels::mask::popcount(&state.mask);
-        let Some(morsel) = state.morsel.filter(|_| rows > 0) else { return Some(0) };
+        let listed = state.listed.as_ref().map(|(morsel, rows)| (*morsel, rows.len()));
+        let selected = listed.or_else(|| Some((state.morsel?, stoa_kernels::mask::popcount(&state.mask))));
+        let Some((morsel, rows @ 1..)) = selected else { return Some(0) };
         let segment = Some(&self.segments[morsel.segment].scanned.segment).filter(|segment| segment.begin_lookup())?;
         let read = self.outputs.iter().chain(self.residual.iter().flat_map(|residual| &residual.columns));
         let bytes = |ordinal: &usize| {
@@ -130,6 +147,9 @@ impl ScanSource {
     pub fn keep_first(&self, state: &mut ScanState, mut rows: usize) {
         if self.residual.is_some() || self.yields_row_sets {
             return;
+        }
+        if let Some((_, listed)) = &mut state.listed {
+            return listed.truncate(rows);
         }
         for word in &mut state.mask {
             while word.count_ones() as usize > rows {

@@ -1,6 +1,5 @@
 //! EXPLAIN and EXPLAIN ANALYZE (PROFILE), as text or as JSON.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -10,7 +9,7 @@ use stoa_plan::explain::{self, Explained, tree};
 use stoa_plan::names::TableName;
 use stoa_plan::optimizer::{PassReport, explain_views};
 use stoa_plan::write::Write;
-use stoa_plan::{Node, NodeId, Query, StatisticsSource};
+use stoa_plan::{NodeId, Query, StatisticsSource};
 use stoa_sql::{QueryText, Statement};
 
 use crate::plan_json::{Plans, of_json};
@@ -109,17 +108,7 @@ pub(super) fn last_profile(writes: &Writes, as_json: bool) -> Result<Outcome> {
 
 /// Adds the indexes that each scan can use, and the lines about materialized views, to the details of their nodes.
 fn name_access_paths(writes: &Writes, query: &Query, views: Vec<(NodeId, String)>, plans: &mut Plans) {
-    let mut lines = HashMap::new();
-    for part in query.plans() {
-        part.walk(&mut |plan| {
-            if let Node::Scan(scan) = &plan.node
-                && !scan.is_external()
-                && let Some(def) = writes.store().table(&scan.table)
-            {
-                lines.insert(plan.id, stoa_exec::explain_indexes(scan, &def));
-            }
-        });
-    }
+    let mut lines = stoa_exec::internal::explain_access_paths(query, &|name| writes.store().table(name));
     for (node, line) in views {
         lines.entry(node).or_default().push(line);
     }
