@@ -61,10 +61,13 @@ pub mod internal {
     pub use crate::definition::global_keys::{GlobalKey, global_keys, has_global_keys};
     pub use crate::definition::indexes::{TableIndex, ordered_column, table_indexes};
     pub use crate::disk::reserve::Reserve;
+    pub use crate::index::alphabet::Alphabet;
     pub use crate::index::key_encoding::{KeyRanges, MAX_KEY_BYTES};
+    pub use crate::index::zone::ZoneMaps;
     pub use crate::log::journal::Journal;
     pub use crate::log::sync_time::recent_sync_time;
     pub use crate::segment::NewFile;
+    pub use crate::segment::collated_filter::CollatedFilter;
     pub use crate::segment::index_reader::IndexReader;
     pub use crate::table::bounds::ColumnBounds;
     pub use crate::values::widening::widens;

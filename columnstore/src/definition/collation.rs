@@ -1,4 +1,4 @@
-//! Collations in table definitions. Shard keys, unique keys and indexes use collation keys; all else in storage is in byte order.
+//! Collations in table definitions. Sort keys, shard keys, unique keys and indexes use collation keys.
 
 use std::sync::Arc;
 

@@ -31,6 +31,11 @@ impl ValueTest {
         }
     }
 
+    #[inline]
+    pub fn passes_bytes(&self, value: &[u8]) -> bool {
+        matches!(&self.0, Condition::Bytes(condition) if condition.passes(value))
+    }
+
     pub fn passes(&self, value: Option<&Datum>) -> bool {
         match (&self.0, value) {
             (Condition::IsNull, None) | (Condition::IsNotNull, Some(_)) => true,

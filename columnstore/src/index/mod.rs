@@ -1,6 +1,8 @@
 //! Data derived from columns to skip, find and estimate rows: zone maps, bitmap and key indexes, sketches.
 
+pub(crate) mod alphabet;
 pub(crate) mod bitmap_index;
+pub(crate) mod collated;
 pub(crate) mod frequent;
 pub(crate) mod key_encoding;
 pub(crate) mod key_index;

@@ -335,6 +335,18 @@ pub(crate) fn summarize_dictionary(coded: &DictionaryArray<UInt32Type>, most_cod
     distinct.finish((zone, space, blocks, raw_bytes))
 }
 
+/// [`string_zones`] of the least and the greatest string of each block.
+pub(super) fn zones_of_bounds<'a>(
+    bounds: impl Iterator<Item = Option<[&'a [u8]; 2]>>,
+    nulls: &[usize],
+    rows: usize,
+    fit: impl FnOnce(usize) -> bool,
+) -> (Zone, KeySpace, Vec<KeySpan>) {
+    let keyed = |bytes: &'a [u8]| KeyedText { key: string_key(bytes), bytes };
+    let extremes: Vec<_> = bounds.map(|block| block.map(|[min, max]| Extremes { min: keyed(min), max: keyed(max) })).collect();
+    string_zones(&extremes, nulls, rows, fit)
+}
+
 /// Zone maps from the bounds and NULL counts of blocks. `fit` tells whether all strings have at most a length, and no zero byte.
 fn string_zones(
     extremes: &[Option<Extremes<'_>>],

@@ -77,6 +77,8 @@ pub struct LikePattern {
     suffix: Vec<u8>,
     /// If true, the literals are ASCII in lower case.
     pub(crate) ignores_case: bool,
+    /// Whether `k` and `s` also match the Kelvin sign and the long s, as in ILIKE.
+    matches_signs: bool,
     is_exact: bool,
 }
 
@@ -106,9 +108,26 @@ impl LikePattern {
             middle: middle.collect(),
             suffix: open.into_bytes(),
             ignores_case,
+            matches_signs: ignores_case,
             is_exact: is_exact && !pieces.is_empty(),
         };
         (parsed.min_length() > 0).then_some(parsed)
+    }
+
+    /// Turns a pattern for folded strings into one for the strings themselves. Bytes that are not literal there are widened to `%`.
+    pub(crate) fn unfolded(&self, ignores_case: bool, is_literal: impl Fn(u8) -> bool) -> Option<LikePattern> {
+        let pieces = self.literals().flat_map(|literal| literal.split(|byte| !is_literal(*byte)));
+        let pieces: Vec<_> = pieces.map(|piece| if ignores_case { piece.to_ascii_lowercase() } else { piece.to_vec() }).collect();
+        let [prefix, middle @ .., suffix] = &pieces[..] else { return None };
+        let unfolded = LikePattern {
+            prefix: prefix.clone(),
+            middle: middle.iter().filter(|piece| !piece.is_empty()).map(|piece| Finder::new(piece).into_owned()).collect(),
+            suffix: suffix.clone(),
+            ignores_case: ignores_case && pieces.iter().flatten().any(u8::is_ascii_alphabetic),
+            matches_signs: false,
+            is_exact: self.is_exact && middle.len() == self.middle.len(),
+        };
+        (!self.ignores_case && unfolded.min_length() > 0).then_some(unfolded)
     }
 
     /// The same pattern as a necessary condition only.
@@ -142,9 +161,9 @@ impl LikePattern {
         self.literals().map(<[u8]>::len).sum()
     }
 
-    /// Substrings of every match, up to ASCII case. `k` and `s` also match the Kelvin sign and the long s.
+    /// Substrings of every match, up to ASCII case.
     pub(crate) fn needles(&self) -> impl Iterator<Item = &[u8]> {
-        self.literals().flat_map(|literal| literal.split(|byte| self.ignores_case && matches!(byte, b'k' | b's')))
+        self.literals().flat_map(|literal| literal.split(|byte| self.matches_signs && matches!(byte, b'k' | b's')))
     }
 
     /// Keeps the candidates that match. Returns false, and changes nothing, if ASCII case folding is not enough for this buffer.
@@ -152,7 +171,9 @@ impl LikePattern {
     pub fn retain(&self, buffer: &[u8], candidates: &mut Vec<Candidate>, marks: &mut Marks) -> bool {
         if !self.ignores_case {
             self.retain_folded(buffer, candidates, marks);
-        } else if buffer.is_ascii() || ["\u{17f}", "\u{212a}"].iter().all(|sign| memmem::find(buffer, sign.as_bytes()).is_none())
+        } else if !self.matches_signs
+            || buffer.is_ascii()
+            || ["\u{17f}", "\u{212a}"].iter().all(|sign| memmem::find(buffer, sign.as_bytes()).is_none())
         {
             self.retain_folded(&stoa_kernels::elementwise::map(buffer, |byte| byte.to_ascii_lowercase()), candidates, marks);
         } else {

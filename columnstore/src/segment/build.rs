@@ -20,11 +20,12 @@ use crate::disk::{Disk, DiskFile};
 use crate::encoding::shredded::{Child, shred};
 use crate::encoding::{Encoded, EncodedColumn, Encoding, encode, encode_plain, encode_uuids, encode_validity};
 use crate::index::bitmap_index::{AUTO_ROWS, AUTO_VALUES, DECLARED_VALUES, build as build_index, estimate_bytes};
+use crate::index::collated::CollatedSummary;
 use crate::index::sketch::Sketch;
 use crate::index::summary::{Summary, summarize, summarize_bounds, summarize_dictionary, summarize_unordered};
 use crate::index::zone::encode_blocks;
 use crate::values::nested::Parts;
-use crate::version::NATIVE_VERSION;
+use crate::version::{NATIVE_VERSION, VERSION_5};
 
 /// With fewer documents, child columns cost more than they save.
 const MIN_SHREDDED_ROWS: usize = crate::BLOCK_ROWS;
@@ -55,6 +56,7 @@ pub(super) struct BuiltColumn {
     data: Vec<u8>,
     block_zones: Vec<u8>,
     bitmap_index: Vec<u8>,
+    key_zones: Vec<u8>,
     children: Vec<BuiltColumn>,
 }
 
@@ -85,6 +87,9 @@ fn write_column(writer: &mut SegmentWriter<impl Write>, column: BuiltColumn) -> 
     footer.data = writer.blob(&column.data)?;
     footer.block_zones = writer.blob(&column.block_zones)?;
     footer.bitmap_index = writer.blob(&column.bitmap_index)?;
+    if !column.key_zones.is_empty() {
+        footer.key_zones = writer.blob(&column.key_zones)?;
+    }
     footer.children = column.children.into_iter().map(|child| write_column(writer, child)).collect::<Result<_>>()?;
     Ok(footer)
 }
@@ -121,7 +126,14 @@ fn build_column(definition: &ColumnDef, column: &ArrayRef, format: SegmentFormat
     {
         return Ok(shredded);
     }
-    build_values(column, definition.bitmap_index)
+    let mut built = build_values(column, definition.bitmap_index)?;
+    if format.version >= VERSION_5
+        && let Some((strings, collation)) = column.as_string_view_opt().zip(definition.collation())
+    {
+        let (summary, key_zones) = CollatedSummary::of(strings, collation);
+        (built.footer.collated, built.key_zones) = (Some(Box::new(summary)), key_zones);
+    }
+    Ok(built)
 }
 
 /// Builds a JSON column whose frequent paths are child columns; `None` if text suits it better.
@@ -192,6 +204,8 @@ fn built(column: &ArrayRef, summary: Summary, encoded: Encoded, bitmap_index: Ve
         data: Blob::default(),
         block_zones: Blob::default(),
         bitmap_index: Blob::default(),
+        key_zones: Blob::default(),
+        collated: None,
         distinct: summary.sketch.estimate(),
         sketch: summary.sketch,
         frequent: summary.frequent,
@@ -199,5 +213,5 @@ fn built(column: &ArrayRef, summary: Summary, encoded: Encoded, bitmap_index: Ve
         raw_bytes: summary.raw_bytes,
         children: Vec::new(),
     };
-    BuiltColumn { footer, data: encoded.bytes, block_zones, bitmap_index, children: Vec::new() }
+    BuiltColumn { footer, data: encoded.bytes, block_zones, bitmap_index, key_zones: Vec::new(), children: Vec::new() }
 }

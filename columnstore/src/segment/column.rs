@@ -1,18 +1,22 @@
 //! A column of an open segment: it skips by zone maps, looks up the bitmap index, filters and reads encoded values.
 
 use std::ops::Range;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use arrow::array::ArrayRef;
 use arrow::buffer::Buffer;
+use stoa_types::Collation;
 
+use super::collated::ColumnKeys;
+use super::collated_filter::CollatedFilter;
 use super::file::{Blob, Repairs, SegmentFile};
 use super::footer::ColumnFooter;
 use crate::disk::paged::Section;
 use crate::encoding::shredded::Schema;
 use crate::encoding::{EncodedColumn, PreparedPredicate, Tabulation};
 use crate::index::bitmap_index::{PassingValues, ValueIndex};
-use crate::index::zone::{BlockZones, KeySpace, KeySpan, Verdict, Zone, ZoneTest};
+use crate::index::zone::{KeySpace, Verdict, Zone, ZoneMaps, ZoneTest};
 use crate::predicate::TextFilter;
 use crate::values::types::domain;
 use crate::{BLOCK_ROWS, Predicate, Result};
@@ -26,12 +30,8 @@ pub struct Column {
     pub(super) encoded: Arc<EncodedColumn>,
     /// The decoded rows, if this is the schema child of a shredded column.
     pub(super) json_schema: OnceLock<Arc<Schema>>,
-    zone: Zone,
-    segment_span: KeySpan,
-    space: KeySpace,
-    blocks: Option<BlockZones>,
-    /// A predicate that this span does not decide is not decided by the zone map of any full block.
-    overlap: Option<KeySpan>,
+    zones: ZoneMaps,
+    keys: Option<Box<ColumnKeys>>,
     index: Option<ValueIndex>,
     rows: usize,
 }
@@ -68,6 +68,8 @@ pub struct PreparedFilter {
     verdict: Verdict,
     method: OnceLock<FilterMethod>,
     tabulation: Option<Box<Tabulation>>,
+    /// If set, `test` is for the zone maps of the collation keys. With the number of rows that were filtered without a method.
+    collated: Option<(Arc<CollatedFilter>, AtomicUsize)>,
 }
 
 /// How to filter blocks that zone maps do not decide.
@@ -87,7 +89,7 @@ impl PreparedFilter {
     /// Allows evaluating a function for every integer in the column's range, including those that no row has.
     #[must_use]
     pub fn with_lookup_table(self, is_allowed: bool) -> PreparedFilter {
-        let applies = is_allowed && matches!(self.predicate, Predicate::Function(_));
+        let applies = is_allowed && self.collated.is_none() && matches!(self.predicate, Predicate::Function(_));
         PreparedFilter { tabulation: applies.then(Box::default), ..self }
     }
 
@@ -119,7 +121,13 @@ impl Column {
         let optional = |blob: Blob, what| (blob.length > 0).then(|| file.blob(blob, what)).transpose();
         let zones = optional(footer.block_zones, "its block zones")?;
         let index = (footer.bitmap_index.length > 0).then(|| file.section(footer.bitmap_index, "its bitmap index", repairs));
-        Column::from_blobs(footer, children, data, zones, index.transpose()?)
+        let mut column = Column::from_blobs(footer, children, data, zones, index.transpose()?)?;
+        if let Some(summary) = &footer.collated {
+            let blocks = optional(footer.key_zones, "the block zones of its collation keys")?;
+            let zones = ZoneMaps::open(domain(&footer.ty), summary.zone.clone(), blocks)?;
+            column.keys = Some(Box::new(ColumnKeys::new(summary, zones, footer.distinct as usize)));
+        }
+        Ok(column)
     }
 
     /// Opens a column from its data, block zone maps and bitmap index.
@@ -137,37 +145,9 @@ impl Column {
         } else {
             EncodedColumn::open_parent(footer.encoding, &footer.ty, rows, data, children)?
         });
-        let zone = footer.zone.clone();
-        let mut space = KeySpace::of_zone(domain(&footer.ty), &zone);
-        let blocks = if let Some(zones) = zones {
-            let blocks = BlockZones::open(zones, rows)?;
-            if let KeySpace::Bytes { prefix, exact } = &mut space {
-                let (length, exact_keys) = blocks.string_keys();
-                // The shared prefix of all values is a prefix of the smallest.
-                match &zone.min {
-                    Some(crate::Datum::Bytes(min)) if min.len() >= length => *prefix = min[..length].to_vec(),
-                    _ if length == 0 => prefix.clear(),
-                    _ => return Err("its block zone maps reference a missing prefix".into()),
-                }
-                *exact = exact_keys;
-            }
-            Some(blocks)
-        } else {
-            None
-        };
+        let zones = ZoneMaps::open(domain(&footer.ty), footer.zone.clone(), zones)?;
         let index = index.map(|index| ValueIndex::open(index, &footer.ty, rows)).transpose()?;
-        let overlap = blocks.as_ref().and_then(BlockZones::overlap);
-        Ok(Column {
-            encoded,
-            json_schema: OnceLock::new(),
-            segment_span: space.span(&zone),
-            zone,
-            space,
-            blocks,
-            overlap,
-            index,
-            rows,
-        })
+        Ok(Column { encoded, json_schema: OnceLock::new(), zones, keys: None, index, rows })
     }
 
     /// The encoded values.
@@ -179,16 +159,13 @@ impl Column {
     /// The zone map of the segment.
     #[must_use]
     pub fn zone(&self) -> &Zone {
-        &self.zone
+        &self.zones.zone
     }
 
     /// The zone map of a block. String bounds are those of the first bytes, rounded outwards.
     #[must_use]
     pub fn block_zone(&self, block: usize) -> Zone {
-        match &self.blocks {
-            None => self.zone.clone(),
-            Some(blocks) => self.space.zone(&blocks.get(block)),
-        }
+        self.zones.block_zone(block)
     }
 
     /// The bitmap index, if the column has one in this segment.
@@ -197,14 +174,23 @@ impl Column {
         self.index.as_ref()
     }
 
-    fn span(&self, block: usize) -> KeySpan {
-        self.blocks.as_ref().map_or(self.segment_span, |blocks| blocks.get(block))
+    /// The zone maps of the values, or of their keys under a collation if the segment has those.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn zone_maps(&self, collation: Option<Collation>) -> Option<&ZoneMaps> {
+        let Some(collation) = collation else { return Some(&self.zones) };
+        self.keys.as_ref().filter(|keys| keys.collation == collation).map(|keys| &keys.zones)
+    }
+
+    #[inline]
+    fn zones_of(&self, filter: &PreparedFilter) -> &ZoneMaps {
+        self.keys.as_ref().filter(|_| filter.collated.is_some()).map_or(&self.zones, |keys| &keys.zones)
     }
 
     /// The verdict of a block's zone map.
     #[must_use]
     pub fn block_verdict(&self, filter: &PreparedFilter, block: usize) -> Verdict {
-        filter.test.verdict(&self.span(block))
+        filter.test.verdict(&self.zones_of(filter).span(block))
     }
 
     /// The first block from `from` on whose zone map lets a row pass.
@@ -212,7 +198,7 @@ impl Column {
     pub fn next_block(&self, filter: &PreparedFilter, from: usize) -> Option<usize> {
         let mut from = from;
         loop {
-            let block = match (&self.blocks, filter.test.bounds()) {
+            let block = match (&self.zones_of(filter).blocks, filter.test.bounds()) {
                 (Some(blocks), Some(bounds)) => blocks.next_within(from, bounds)?,
                 _ => Some(from).filter(|block| block * BLOCK_ROWS < self.rows)?,
             };
@@ -226,9 +212,32 @@ impl Column {
     /// Makes a predicate ready for this column.
     #[must_use]
     pub fn prepare(&self, predicate: &Predicate) -> PreparedFilter {
-        let test = ZoneTest::new(predicate, &self.space);
-        let verdict = test.verdict(&self.segment_span);
-        PreparedFilter { predicate: predicate.clone(), text: None, test, verdict, method: OnceLock::new(), tabulation: None }
+        let test = ZoneTest::new(predicate, &self.zones.space);
+        let verdict = test.verdict(&self.zones.segment_span);
+        PreparedFilter {
+            predicate: predicate.clone(),
+            text: None,
+            test,
+            verdict,
+            method: OnceLock::new(),
+            tabulation: None,
+            collated: None,
+        }
+    }
+
+    /// As [`Column::prepare`], for a filter under a collation.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn prepare_collated(&self, filter: &Arc<CollatedFilter>) -> PreparedFilter {
+        let plain = self.prepare(&filter.predicate());
+        let Some(zones) = self.zone_maps(Some(filter.collation)) else { return plain };
+        let test = filter.zone_test(&zones.space);
+        PreparedFilter {
+            verdict: test.verdict(&zones.segment_span),
+            test,
+            collated: Some((Arc::clone(filter), AtomicUsize::new(0))),
+            ..plain
+        }
     }
 
     /// `mask` &= the predicate over rows `first_row..first_row + rows`, where `first_row` is a multiple of [`BLOCK_ROWS`], the mask
@@ -245,7 +254,9 @@ impl Column {
         mask: &mut [u64],
         counters: &mut FilterCounters,
     ) -> Result<()> {
-        let zones_are_useless = rows > BLOCK_ROWS && self.overlap.is_some_and(|span| filter.test.verdict(&span) == Verdict::Some);
+        let zones = self.zones_of(filter);
+        let zones_are_useless =
+            rows > BLOCK_ROWS && zones.overlap.is_some_and(|span| filter.test.verdict(&span) == Verdict::Some);
         let (mut open, mut blocks, mut reach) = (0..0, 0, 0);
         for (i, first) in (0..rows).step_by(BLOCK_ROWS).enumerate() {
             let end = (first + BLOCK_ROWS).min(rows);
@@ -254,7 +265,7 @@ impl Column {
             let verdict = match filter.verdict {
                 _ if !stoa_kernels::mask::any(block_mask) => continue,
                 Verdict::Some if zones_are_useless && end - first == BLOCK_ROWS => Verdict::Some,
-                Verdict::Some => filter.test.verdict(&self.span(first_row / BLOCK_ROWS + i)),
+                Verdict::Some => filter.test.verdict(&zones.span(first_row / BLOCK_ROWS + i)),
                 verdict => verdict,
             };
             counters.count(verdict);
@@ -288,6 +299,13 @@ impl Column {
         }
         let (first, rows) = (first_row + range.start, range.len());
         let mask = &mut mask[range.start / 64..range.end.div_ceil(64)];
+        if let (Some((collated, tested)), Some(keys), None) = (&filter.collated, &self.keys, filter.method.get()) {
+            let selected = stoa_kernels::mask::popcount(mask);
+            if tested.fetch_add(selected, Ordering::Relaxed) + selected <= keys.few_rows(collated, &self.encoded) {
+                counters.blocks_evaluated += blocks;
+                return collated.filter_rows(&self.encoded, first, rows, mask);
+            }
+        }
         match self.method(filter)? {
             FilterMethod::Index(values) => {
                 counters.bitmap_index_used += blocks;
@@ -298,8 +316,10 @@ impl Column {
             }
             FilterMethod::Encoded(prepared) => {
                 counters.blocks_evaluated += blocks;
-                let tabulated =
-                    filter.tabulation.as_ref().and_then(|own| own.offer(&self.encoded, self.zone.max.as_ref()?, prepared, mask));
+                let tabulated = filter
+                    .tabulation
+                    .as_ref()
+                    .and_then(|own| own.offer(&self.encoded, self.zones.zone.max.as_ref()?, prepared, mask));
                 self.encoded.filter_prepared(tabulated.unwrap_or(prepared), first, rows, mask)
             }
         }
@@ -309,19 +329,23 @@ impl Column {
         if let Some(method) = filter.method.get() {
             return Ok(method);
         }
-        let of_values = match &filter.predicate {
+        let translated =
+            filter.collated.as_ref().zip(self.keys.as_ref()).map(|((own, _), keys)| keys.translate(own, &self.encoded));
+        let (predicate, text) = translated.transpose()?.unzip();
+        let (predicate, text) = (predicate.as_ref().unwrap_or(&filter.predicate), text.flatten().map(Arc::new));
+        let of_values = match predicate {
             Predicate::Range { .. } | Predicate::In(_) | Predicate::NotEqual(_) => true,
             // A function may accept NULL, which is in no bitmap.
-            Predicate::Function(_) => self.zone.nulls == 0,
+            Predicate::Function(_) => self.zones.zone.nulls == 0,
             Predicate::IsNull | Predicate::IsNotNull | Predicate::KeySet(_) => false,
         };
         let passing = match &self.index {
-            Some(index) if of_values => index.passing(&self.encoded.stored_predicate(&filter.predicate), self.rows)?,
+            Some(index) if of_values => index.passing(&self.encoded.stored_predicate(predicate), self.rows)?,
             _ => None,
         };
         let method = match passing {
             Some(values) => FilterMethod::Index(values),
-            None => FilterMethod::Encoded(self.encoded.prepare_text(&filter.predicate, filter.text.as_ref())?),
+            None => FilterMethod::Encoded(self.encoded.prepare_text(predicate, text.as_ref().or(filter.text.as_ref()))?),
         };
         Ok(filter.method.get_or_init(|| method))
     }

@@ -2,12 +2,15 @@
 
 use arrow::datatypes::DataType;
 use capnp::message::{Builder, ReaderOptions};
-use stoa_schema::segment_capnp::{blob, bounds, column, segment_footer};
+use stoa_schema::segment_capnp::{blob, bounds, collated_summary, column, segment_footer};
+use stoa_types::Collation;
 
 use super::file::Blob;
 use crate::Datum;
 use crate::disk::paged::{offset_in, page_checksum_bytes};
 use crate::encoding::Encoding;
+use crate::index::alphabet::Alphabet;
+use crate::index::collated::CollatedSummary;
 use crate::index::frequent::Frequent;
 use crate::index::sketch::Sketch;
 use crate::index::zone::Zone;
@@ -21,6 +24,9 @@ pub(crate) struct ColumnFooter {
     pub(crate) data: Blob,
     pub(crate) block_zones: Blob,
     pub(crate) bitmap_index: Blob,
+    /// The block zone maps of the collation keys.
+    pub(crate) key_zones: Blob,
+    pub(crate) collated: Option<Box<CollatedSummary>>,
     pub(crate) zone: Zone,
     pub(crate) distinct: u64,
     pub(crate) sketch: Sketch,
@@ -30,8 +36,8 @@ pub(crate) struct ColumnFooter {
 }
 
 impl ColumnFooter {
-    fn own_blobs(&self) -> [Blob; 3] {
-        [self.data, self.block_zones, self.bitmap_index]
+    fn own_blobs(&self) -> [Blob; 4] {
+        [self.data, self.block_zones, self.bitmap_index, self.key_zones]
     }
 
     /// Its blobs and those of its descendants, in the order of the file.
@@ -48,12 +54,14 @@ impl ColumnFooter {
     /// The sizes of the values, block zone maps and bitmap indexes, including those of its descendants.
     pub(crate) fn sizes(&self) -> [u64; 3] {
         let add = |sum: [u64; 3], child: [u64; 3]| std::array::from_fn(|at| sum[at].saturating_add(child[at]));
-        self.children.iter().map(ColumnFooter::sizes).fold(self.own_blobs().map(|blob| blob.length), add)
+        let [data, zones, index, key_zones] = self.own_blobs().map(|blob| blob.length);
+        self.children.iter().map(ColumnFooter::sizes).fold([data, zones.saturating_add(key_zones), index], add)
     }
 
     /// The format version that reading it requires.
     pub(crate) fn version(&self) -> u32 {
-        self.encoding.version().max(required_version(&self.children))
+        let of_zones = if self.key_zones.length > 0 { crate::version::VERSION_5 } else { 0 };
+        self.encoding.version().max(of_zones).max(required_version(&self.children))
     }
 }
 
@@ -92,10 +100,27 @@ fn write_columns(
         to.set_tenth_frequent(from.frequent.tenth as u32);
         to.set_raw_bytes(from.raw_bytes);
         to.set_rows(if from.zone.rows == rows { 0 } else { from.zone.rows as u32 });
+        if let Some(summary) = &from.collated {
+            let mut to = to.reborrow().init_collated();
+            write_blob(from.key_zones, page_checksums, to.reborrow().init_block_zones());
+            write_collated(summary, to);
+        }
         if !from.children.is_empty() {
             write_columns(&from.children, from.zone.rows, page_checksums, to.init_children(from.children.len() as u32));
         }
     }
+}
+
+fn write_collated(from: &CollatedSummary, mut to: collated_summary::Builder<'_>) {
+    to.set_collation(from.collation.id());
+    to.set_least_row(from.extremes[0]);
+    to.set_greatest_row(from.extremes[1]);
+    to.set_printable(from.alphabet.printable);
+    to.set_letters(from.alphabet.letters);
+    to.set_padded(from.alphabet.padded);
+    to.set_aliased_low(from.alphabet.aliased as u64);
+    to.set_aliased_high((from.alphabet.aliased >> 64) as u64);
+    write_bounds(&from.zone, to.init_bounds());
 }
 
 fn write_blob(from: Blob, page_checksums: &[u8], mut to: blob::Builder<'_>) {
@@ -175,12 +200,15 @@ fn read_column(from: column::Reader<'_>, rows: u64, footer: &[u8]) -> capnp::Res
             Err(what) => return Ok(Err(what)),
         }
     }
+    let collated = read_collated(from.get_collated()?, nulls, rows)?.filter(|_| ty == DataType::Utf8View);
     Ok(Ok(ColumnFooter {
         ty,
         encoding,
         data: read_blob(from.get_data()?, footer),
         block_zones: read_blob(from.get_block_zones()?, footer),
         bitmap_index: read_blob(from.get_bitmap_index()?, footer),
+        key_zones: read_blob(from.get_collated()?.get_block_zones()?, footer),
+        collated,
         zone: read_bounds(from.get_bounds()?, nulls, rows)?,
         distinct: from.get_distinct(),
         sketch,
@@ -188,6 +216,17 @@ fn read_column(from: column::Reader<'_>, rows: u64, footer: &[u8]) -> capnp::Res
         raw_bytes: from.get_raw_bytes(),
         children,
     }))
+}
+
+fn read_collated(from: collated_summary::Reader<'_>, nulls: u64, rows: u64) -> capnp::Result<Option<Box<CollatedSummary>>> {
+    let Some(collation) = Collation::from_id(from.get_collation()) else { return Ok(None) };
+    let aliased = u128::from(from.get_aliased_high()) << 64 | u128::from(from.get_aliased_low());
+    let alphabet = Alphabet { printable: from.get_printable(), letters: from.get_letters(), padded: from.get_padded(), aliased };
+    let (zone, extremes) = (read_bounds(from.get_bounds()?, nulls, rows)?, [from.get_least_row(), from.get_greatest_row()]);
+    Ok(extremes
+        .iter()
+        .all(|row| u64::from(*row) < rows)
+        .then(|| Box::new(CollatedSummary { collation, zone, extremes, alphabet })))
 }
 
 fn read_blob(from: blob::Reader<'_>, footer: &[u8]) -> Blob {

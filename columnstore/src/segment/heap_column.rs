@@ -33,6 +33,8 @@ impl HeapColumn {
             data: Blob { length: blob.len() as u64, ..Blob::default() },
             block_zones: Blob::default(),
             bitmap_index: Blob::default(),
+            key_zones: Blob::default(),
+            collated: None,
             zone,
             distinct: sketch.estimate(),
             sketch,

@@ -5,6 +5,8 @@ mod aligned;
 mod build;
 mod children;
 mod claim;
+mod collated;
+pub(crate) mod collated_filter;
 mod column;
 mod file;
 mod footer;

@@ -6,9 +6,11 @@ use arrow::array::{ArrayRef, UInt32Array};
 use arrow::compute::{LexicographicalComparator, SortColumn, lexsort_to_indices, take};
 use rayon::prelude::*;
 use stoa_scheduler::step;
+use stoa_types::KeyColumn;
 
 use crate::Result;
 use crate::definition::TableDef;
+use crate::definition::collation::comparison_key;
 
 /// Rows in the order of the sort key, and the order itself if they were not in it.
 pub(crate) fn sorted(columns: Vec<ArrayRef>, def: &TableDef) -> Result<(Vec<ArrayRef>, Option<UInt32Array>)> {
@@ -27,7 +29,11 @@ fn sort_order(columns: &[ArrayRef], def: &TableDef) -> Result<Option<UInt32Array
         return Ok(None);
     }
     let column = |values: ArrayRef| SortColumn { values, options: None };
-    let mut keys: Vec<SortColumn> = def.sort_key.iter().map(|k| column(Arc::clone(&columns[*k as usize]))).collect();
+    let key = |&ordinal: &u32| match def.columns[ordinal as usize].collation() {
+        None => Arc::clone(&columns[ordinal as usize]),
+        collation => comparison_key(KeyColumn { ordinal, collation, prefix: None }, &columns[ordinal as usize]),
+    };
+    let mut keys: Vec<SortColumn> = def.sort_key.iter().map(key).map(column).collect();
     let by_key = LexicographicalComparator::try_new(&keys)?;
     if (1..rows).all(|row| by_key.compare(row - 1, row).is_le()) {
         return Ok(None);

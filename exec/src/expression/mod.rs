@@ -13,6 +13,7 @@ pub(crate) mod bounds;
 mod calendar;
 mod case;
 mod cast;
+mod collated;
 mod compare;
 mod compile;
 mod describe;
@@ -40,8 +41,9 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, BooleanArray, new_empty_array};
 use stoa_functions::budget::{self, Budget, Lease, Mark};
-use stoa_plan::{DataType, Expr, Literal, ParameterId};
+use stoa_plan::{Collation, DataType, Expr, Literal, ParameterId};
 
+pub(crate) use collated::{Collated, key_predicate};
 pub(crate) use compare::compare;
 pub(crate) use entries::same;
 pub(crate) use fallible::may_fail;
@@ -71,6 +73,8 @@ pub struct Expression {
     /// The memory of large folded constants.
     _constants: Option<Arc<Lease>>,
     constant_bytes: usize,
+    /// Set if it is the collation key of a column.
+    pub(crate) key_collation: Option<Collation>,
 }
 
 impl Expression {
@@ -83,7 +87,9 @@ impl Expression {
         let root = compile::Compiler { layout, parameters, settings }.root(expr)?;
         let (constant_bytes, text) = (mark.bytes(), describe::describe(expr, layout));
         drop(mark);
-        Expression { root: Arc::new(root), text, budget: budget.clone(), _constants: None, constant_bytes }.charged_to(&budget)
+        let key_collation = expr.as_collation_key().and_then(|(text, collation)| text.as_column().map(|_| collation));
+        Expression { root: Arc::new(root), text, budget: budget.clone(), _constants: None, constant_bytes, key_collation }
+            .charged_to(&budget)
     }
 
     /// Charges its large constants to a budget for as long as it lives.

@@ -101,7 +101,14 @@ impl Template {
         let instance = Instance { body: self.body.clone(), inputs: self.slots.iter().map(input).collect::<Result<_>>()? };
         columns.sort_unstable();
         let root = Arc::new(Compiled { node: Node::Instance(instance), columns, ..*self.body });
-        Ok(Expression { root, text: String::new(), budget: Budget::current(), _constants: None, constant_bytes: 0 })
+        Ok(Expression {
+            root,
+            text: String::new(),
+            budget: Budget::current(),
+            _constants: None,
+            constant_bytes: 0,
+            key_collation: None,
+        })
     }
 }
 

@@ -20,6 +20,7 @@ use crate::query::flow::{Flow, on};
 use crate::query::pool::Pool;
 use crate::query::relay::relay_rows;
 use crate::query::remote::{Fragments, Leaves};
+use crate::query::spellings::group_by_bytes;
 use crate::query::{
     ResultSink, Storage, TakeResult, guarded, output_batches, output_schema, record_batches, run_subplans, with_schema,
 };
@@ -84,11 +85,16 @@ pub(super) fn run_on_workers(
             Tables::Local(storage, pool) => (storage, pool, None),
             Tables::OnLeaves(leaves, here) => (here, None, Some(Leaves::new(leaves, query))),
         };
+        let by_bytes = (leaves.is_none() && !ctx.settings.no_fast_paths).then(|| group_by_bytes(query, storage)).flatten();
+        let query = by_bytes.as_ref().map_or(query, |(rewritten, _)| rewritten);
         let pool = workers.map(|workers| Pool::Leased(workers, depth)).or(pool.map(Pool::Fixed));
         let serial = SerialPool::for_query(query)?;
         let pool = serial.as_ref().map(|serial| Pool::serial(&serial.0, pool)).or(pool);
         let mut exec = Executor::new(storage, ctx, progress.clone()).reading(reads);
         exec.leaves = leaves;
+        for node in by_bytes.iter().flat_map(|(_, nodes)| nodes) {
+            exec.recorder.note(*node, "strings with one spelling are compared as bytes".into());
+        }
         on(pool.filter(|_| !query.subplans.is_empty()), || run_subplans(query, &mut exec))?;
         // Preparing any other fragment may compute rows here, which takes workers.
         let merge = exec.leaves.as_ref().filter(|leaves| leaves.exchanges == 1 || !leaves.ahead.lock().is_empty());

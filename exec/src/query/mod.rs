@@ -31,6 +31,7 @@ mod sent;
 mod setup;
 mod skew;
 pub(crate) mod sort;
+mod spellings;
 pub(crate) mod stream;
 mod top;
 mod union;

@@ -109,7 +109,7 @@ impl Leaves<'_> {
                     }
                     Some(FilterKeys::Strings(keys)) => {
                         strings += keys.len();
-                        scan.filters.extend((strings <= MOST_FILTER_STRINGS).then(|| one_of(field, &keys)));
+                        scan.filters.extend((strings <= MOST_FILTER_STRINGS).then(|| one_of(field, *id, &keys)));
                         None
                     }
                     None => self.source(*id, node.rows).and_then(|source| self.sent_keys(source, subplans)),
@@ -158,11 +158,12 @@ pub(super) fn publish_received(fragment: &Query, exec: &Executor<'_>) -> Result<
 }
 
 /// A filter of strings as a condition of the plan, which leaves of any version understand.
-fn one_of(column: &Field, keys: &[String]) -> Expr {
+fn one_of(column: &Field, filter: FilterId, keys: &[String]) -> Expr {
     let literal = |key: &String| Expr::Literal(Literal { ty: column.ty, value: Value::Str(key.clone()) });
     // A list has at least one value, and a filter may let rows pass that have no match.
     let list = if keys.is_empty() { vec![literal(&String::new())] } else { keys.iter().map(literal).collect() };
-    Expr::InList { input: Box::new(Expr::Column(column.id, column.ty)), list, negated: false }
+    let input = filter.collation().into_iter().fold(Expr::Column(column.id, column.ty), Expr::collation_key);
+    Expr::InList { input: Box::new(input), list, negated: false }
 }
 
 /// The filter as it is sent to a scan of about so many rows: the range of its keys alone if their members are large, and have more bytes

@@ -7,10 +7,12 @@
 
 mod blocks;
 mod key;
+mod maps;
 mod pruning;
 
 pub(crate) use blocks::{BlockZones, encode_blocks};
 pub(crate) use key::{KeySpace, string_key};
+pub use maps::ZoneMaps;
 pub(crate) use pruning::ZoneTest;
 
 use crate::Datum;
