@@ -17,7 +17,8 @@ const MAX_PATTERNS: usize = 8;
 /// A comparison of collation keys, or a pattern for folded strings.
 #[derive(Debug)]
 pub struct CollatedFilter {
-    pub(super) collation: Collation,
+    /// The collation that it uses.
+    pub collation: Collation,
     /// The filter as a function of the strings.
     pub(super) function: ValueFunction,
     /// What the keys satisfy. With a pattern this is only a necessary condition.

@@ -3,6 +3,7 @@
 //! A scan computes these keys before it reads the other columns.
 
 use arrow::array::ArrayRef;
+use stoa_plan::Collation;
 
 use crate::expression::Expression;
 use crate::{Batch, Result};
@@ -23,6 +24,14 @@ impl PushedKey {
             (Some(at), _) => Some(PushedKey::Column(at)),
             (None, []) => None,
             (None, inputs) => (!expression.is_volatile()).then(|| PushedKey::Computed(expression.clone(), inputs.to_vec())),
+        }
+    }
+
+    /// The column whose zone maps bound it, and their collation.
+    pub fn zoned(&self) -> Option<(usize, Option<Collation>)> {
+        match self {
+            PushedKey::Column(at) => Some((*at, None)),
+            PushedKey::Computed(expression, inputs) => Some((*inputs.first()?, Some(expression.key_collation?))),
         }
     }
 

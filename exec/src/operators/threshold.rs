@@ -14,11 +14,12 @@ use arrow::compute::kernels::cmp::{gt, gt_eq, lt, lt_eq};
 use arrow::datatypes::{DataType as Arrow, UInt32Type};
 use arrow::row::{RowConverter, SortField};
 use parking_lot::Mutex;
+use stoa_columnstore::internal::CollatedFilter;
 use stoa_columnstore::{BLOCK_ROWS, Column, Datum, Encoding, FilterCounters, Predicate, PreparedFilter, Verdict};
 use stoa_functions::by_length;
 use stoa_functions::floats::normalized;
 use stoa_functions::masks::{flags_of, passing, rows_of};
-use stoa_plan::DataType;
+use stoa_plan::{Collation, DataType};
 
 use crate::batch::canonical;
 use crate::batch::columns::gather;
@@ -59,6 +60,8 @@ pub(crate) struct PreparedBound {
     pub bound: Arc<Bound>,
     /// A row passes that passes any of these.
     any: Vec<PreparedFilter>,
+    /// Testing a row costs as much as reading its key.
+    only_zones: bool,
 }
 
 impl Threshold {
@@ -227,17 +230,24 @@ impl Threshold {
 }
 
 impl PreparedBound {
-    /// The bound for a column of one segment.
-    pub fn new(bound: Arc<Bound>, column: &Column) -> PreparedBound {
-        let nulls = (bound.nulls && column.zone().nulls > 0).then_some(&Predicate::IsNull);
-        let any =
-            bound.values.iter().chain(nulls).map(|predicate| column.prepare(&in_sql_order(predicate, column.zone()))).collect();
-        PreparedBound { bound, any }
+    /// The bound for a column of one segment, or for its keys under a collation.
+    pub fn new(bound: Arc<Bound>, column: &Column, collation: Option<Collation>) -> Result<PreparedBound> {
+        let values = match (&bound.values, collation) {
+            (None, _) => None,
+            (Some(values), None) => Some(column.prepare(&in_sql_order(values, column.zone()))),
+            (Some(keys), Some(collation)) => {
+                Some(column.prepare_collated(&Arc::new(CollatedFilter::of_keys(collation, keys.clone(), false)?)))
+            }
+        };
+        let nulls = (bound.nulls && column.zone().nulls > 0).then(|| column.prepare(&Predicate::IsNull));
+        let only_zones = collation.is_some()
+            || matches!(column.encoded().encoding(), Encoding::Fsst | Encoding::Lz4 | Encoding::Zstd | Encoding::Shredded);
+        Ok(PreparedBound { bound, any: values.into_iter().chain(nulls).collect(), only_zones })
     }
 
     /// Clears the mask of rows that do not pass: the number of blocks that zone maps excluded.
     pub fn filter(&self, column: &Column, first_row: usize, rows: usize, mask: &mut [u64]) -> Result<u64> {
-        if matches!(column.encoded().encoding(), Encoding::Fsst | Encoding::Lz4 | Encoding::Zstd | Encoding::Shredded) {
+        if self.only_zones {
             return Ok(self.exclude_blocks(column, first_row, mask));
         }
         let Some((last, others)) = self.any.split_last() else {

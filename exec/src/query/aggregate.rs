@@ -14,7 +14,7 @@ use crate::operators::aggregate::{
 use crate::operators::first_groups::GroupFilter;
 use crate::operators::project::Output;
 use crate::operators::pushed_key::PushedKey;
-use crate::operators::scan::{FirstRows, asks_for_extremes};
+use crate::operators::scan::{FirstRows, orders_of_extremes};
 use crate::operators::sink::{AggregateSink, Sink};
 use crate::pipeline::later::{GroupOutput, Later};
 use crate::pipeline::range_groups::RangeGroups;
@@ -152,10 +152,10 @@ impl Executor<'_> {
             let locals = pipeline.run(self.context(), plan.id, &direct)?;
             return Ok((aggregation, direct.finish(locals)?.map(Deferred::Direct)));
         }
-        if asks_for_extremes(aggregate)
+        if let Some(orders) = orders_of_extremes(aggregate, &pipeline.layout)
             && pipeline.stages.iter().all(keeps_columns)
             && let Source::Scan(scan) = &mut pipeline.source
-            && let Some(batch) = scan.take_extremes(&pipeline.layout.columns.iter().map(|c| c.field.ty).collect::<Vec<_>>())?
+            && let Some(batch) = scan.take_extremes(&orders)?
         {
             let mut state = sink.local()?;
             state.update(&batch)?;

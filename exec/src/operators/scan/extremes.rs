@@ -2,30 +2,52 @@
 
 use arrow::array::ArrayRef;
 use stoa_columnstore::Datum;
-use stoa_plan::{Aggregate, AggregateFunction, DataType, Expr, Literal, Phase, ROW_ADDRESS, Value};
+use stoa_plan::{
+    Aggregate, AggregateCall, AggregateFunction, Collation, ColumnId, DataType, Expr, Literal, Phase, ROW_ADDRESS, Value,
+};
 
 use super::{ScanSource, SegmentSource};
 use crate::batch::columns::concat_arrays;
 use crate::expression::literal;
 use crate::operators::scan::statistics::value;
-use crate::{Batch, Result};
+use crate::{Batch, Layout, Result};
 
-/// Whether an aggregation asks for nothing but the least and the greatest values of columns.
-pub(crate) fn asks_for_extremes(aggregate: &Aggregate) -> bool {
-    aggregate.phase != Phase::Final
-        && aggregate.keys.is_empty()
-        && aggregate.grouping_sets.is_empty()
-        && !aggregate.calls.is_empty()
-        && aggregate.calls.iter().all(|(_, call)| {
-            matches!(call.function, AggregateFunction::Min | AggregateFunction::Max)
-                && matches!(call.args.as_slice(), [Expr::Column(..)])
-                && call.filter.is_none()
-        })
+/// The column whose least or greatest value a call returns, and the collation by which it compares.
+fn extreme_of(call: &AggregateCall) -> Option<(ColumnId, Option<Collation>)> {
+    let ([Expr::Column(id, _)], None) = (&call.args[..], &call.filter) else { return None };
+    match (call.function, &call.order_by[..]) {
+        (AggregateFunction::Min | AggregateFunction::Max, _) => Some((*id, None)),
+        (AggregateFunction::FirstValue, [key]) if !key.nulls_first => {
+            let (text, collation) = key.expr.as_collation_key()?;
+            (text.as_column() == Some(*id)).then_some((*id, Some(collation)))
+        }
+        _ => None,
+    }
 }
+
+/// The type and collation of each input column, if an aggregation asks for nothing but their extremes, in one order each.
+pub(crate) fn orders_of_extremes(aggregate: &Aggregate, input: &Layout) -> Option<Vec<Order>> {
+    if aggregate.phase == Phase::Final
+        || !aggregate.keys.is_empty()
+        || !aggregate.grouping_sets.is_empty()
+        || aggregate.calls.is_empty()
+    {
+        return None;
+    }
+    let asked: Vec<_> = aggregate.calls.iter().map(|(_, call)| extreme_of(call)).collect::<Option<_>>()?;
+    let orders = input.columns.iter().map(|column| {
+        let mut collations = asked.iter().filter(|(id, _)| *id == column.field.id).map(|(_, collation)| *collation);
+        let first = collations.next().flatten();
+        collations.all(|other| other == first).then_some((column.field.ty, first))
+    });
+    orders.collect()
+}
+
+type Order = (DataType, Option<Collation>);
 
 impl ScanSource {
     /// Two rows for every segment that is read whole and whose extremes are known: its least values, and its greatest. It is not read then.
-    pub(crate) fn take_extremes(&mut self, types: &[DataType]) -> Result<Option<Batch>> {
+    pub(crate) fn take_extremes(&mut self, types: &[Order]) -> Result<Option<Batch>> {
         if !self.predicates.is_empty() || self.residual.is_some() || self.outputs.contains(&(ROW_ADDRESS as usize)) {
             return Ok(None);
         }
@@ -38,18 +60,26 @@ impl ScanSource {
         }
         self.morsels.retain(|morsel| !taken[morsel.segment]);
         let rows = 2 * taken.iter().filter(|taken| **taken).count();
-        let columns = columns.iter().zip(types).map(|(values, ty)| concat_arrays(values, *ty)).collect::<Result<_>>()?;
+        let columns = columns.iter().zip(types).map(|(values, (ty, _))| concat_arrays(values, *ty)).collect::<Result<_>>()?;
         Ok((rows > 0).then_some(Batch { columns, rows }))
     }
 
     /// The least and the greatest value of each output column of a segment, if all are known.
-    fn extremes(&self, source: &SegmentSource, types: &[DataType]) -> Result<Option<Vec<[ArrayRef; 2]>>> {
+    fn extremes(&self, source: &SegmentSource, types: &[Order]) -> Result<Option<Vec<[ArrayRef; 2]>>> {
         if source.scanned.deleted.is_some() || source.subset.is_some() {
             return Ok(None);
         }
         let mut extremes = Vec::with_capacity(types.len());
-        for (ordinal, ty) in self.outputs.iter().zip(types) {
+        for (ordinal, (ty, collation)) in self.outputs.iter().zip(types) {
             let Some((ordinal, child)) = self.paths.locate(&source.scanned.segment, *ordinal)? else { return Ok(None) };
+            if let Some(collation) = collation {
+                let Some(both) = source.scanned.segment.collated_extremes(ordinal, *collation)?.filter(|_| child.is_empty())
+                else {
+                    return Ok(None);
+                };
+                extremes.push(both);
+                continue;
+            }
             let zone = source.scanned.segment.stored_child(ordinal, &child)?.zone;
             let known = |datum: &Option<Datum>| match datum {
                 // NaNs and two zeros have an order of their own.

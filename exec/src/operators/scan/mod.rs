@@ -5,6 +5,7 @@
 //! the decoded columns of the rows that are left. Output columns are read for those rows only.
 
 mod addresses;
+mod collated;
 mod compound;
 mod cutting;
 mod describe;
@@ -30,9 +31,10 @@ use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, OnceLock};
 
 use roaring::RoaringBitmap;
+use stoa_columnstore::internal::CollatedFilter;
 use stoa_columnstore::predicate::TextFilter;
 use stoa_columnstore::{BLOCK_ROWS, Encoding, Predicate, Scanned, Table};
-use stoa_plan::{ColumnId, DataType, Expr, Field, NodeId, ROW_ADDRESS, Scan, ScanColumn};
+use stoa_plan::{Collation, ColumnId, DataType, Expr, Field, NodeId, ROW_ADDRESS, Scan, ScanColumn};
 
 use crate::context::profile::ScanCounters;
 use crate::expression::{Expression, Parameters, Templates, native_predicate, scan_predicate};
@@ -42,7 +44,7 @@ use crate::{Bounds, Error, Layout, LayoutColumn, Result, Settings};
 use compound::Compound;
 use cutting::MORSEL_BLOCKS;
 pub(crate) use encoded::EncodedMorsel;
-pub(crate) use extremes::asks_for_extremes;
+pub(crate) use extremes::orders_of_extremes;
 use indexes::IndexFilter;
 pub(crate) use indexes::first_rows::FirstRows;
 use keys::KeyConditions;
@@ -141,8 +143,8 @@ pub(crate) struct ScanInput<'a> {
     pub table: Arc<Table>,
     /// The partition to read; `None`: all.
     pub partition: Option<usize>,
-    /// The run-time filters that have been published, each with its column.
-    pub filters: Vec<(ColumnId, FilterKeys)>,
+    /// The run-time filters that have been published, each with its column and the collation of its keys.
+    pub filters: Vec<(ColumnId, Option<Collation>, FilterKeys)>,
     /// The columns that are read above the scan.
     pub columns: Vec<&'a ScanColumn>,
     pub parameters: &'a Parameters,
@@ -196,13 +198,13 @@ impl ScanInput<'_> {
 
     /// Adds the run-time filters that are worth their cost.
     fn add_runtime_filters(&self, scan: &Scan, predicates: &mut Vec<ScanPredicate>, conditions: &mut KeyConditions) {
-        for (id, keys) in &self.filters {
+        for (id, collation, keys) in &self.filters {
             let Some(column) = stored_columns(scan).find(|column| column.field.id == *id) else { continue };
             let (table, ordinal) = (&self.table, column.ordinal as usize);
             if table.def.index_keys().any(|(_, key)| key.contains(&column.ordinal))
                 && let Some(list) = keys.list()
             {
-                conditions.add(column, &list);
+                conditions.add_keys(column, *collation, &list);
             }
             predicates.extend(match keys {
                 FilterKeys::Integers(keys, _) => {
@@ -214,6 +216,7 @@ impl ScanInput<'_> {
                             predicate: Predicate::IsNotNull,
                             optional: false,
                             text: None,
+                            collated: None,
                         })
                     };
                     ScanPredicate::of_keys(ordinal, keys.clone(), self.layout_column(column).bounds).or_else(not_null)
@@ -221,11 +224,21 @@ impl ScanInput<'_> {
                 FilterKeys::Strings(strings)
                     if self.selective || are_selective(strings.len(), table, ordinal, self.columns.len()) =>
                 {
-                    keys.list().map(|predicate| ScanPredicate {
-                        ordinal,
-                        text: self.text(&predicate, None),
-                        predicate,
-                        optional: true,
+                    keys.list().and_then(|predicate| {
+                        Some(match collation {
+                            Some(collation) => ScanPredicate::of_collated(
+                                ordinal,
+                                CollatedFilter::of_keys(*collation, predicate, !self.selective).ok()?,
+                                true,
+                            ),
+                            None => ScanPredicate {
+                                ordinal,
+                                text: self.text(&predicate, None),
+                                predicate,
+                                optional: true,
+                                collated: None,
+                            },
+                        })
                     })
                 }
                 FilterKeys::Strings(_) => None,
@@ -281,6 +294,10 @@ impl ScanSource {
             let compound = Compound::new(filter, scan, input, &paths);
             let column = only_column(scan, filter).filter(|column| compound.is_none() && is_stored(column));
             compounds.extend(compound.map(|compound| (at, compound)));
+            if column.map_or(Ok(false), |column| input.add_collated(&mut predicates, filter, column))? {
+                conditions.add_filter(scan, filter, parameters, settings);
+                continue;
+            }
             match column.zip(column.map_or(Ok(None), |column| input.predicate(filter, column))?) {
                 // Predicates are reordered and see whole dictionaries. The residual runs in order, on the remaining rows only.
                 Some((_, Predicate::Function(_))) if input.may_fail(filter) && (at > 0 || has_deleted(table)) => rest.push(at),
@@ -300,7 +317,7 @@ impl ScanSource {
         }
         input.add_runtime_filters(scan, &mut predicates, &mut conditions);
         table.note_scan(&|key| conditions.hashes(table.def.key_columns(key)));
-        predicates.sort_by_key(|own| predicates::guess(&own.predicate));
+        predicates.sort_by_key(ScanPredicate::guess);
         let conditions = if settings.no_fast_paths { KeyConditions::default() } else { conditions };
         let outputs: Vec<usize> = input.columns.iter().map(|column| column.ordinal as usize).collect();
         let indexes = IndexFilter::new(conditions, &table.def);

@@ -13,7 +13,7 @@ use stoa_kernels::mask;
 
 use super::order::Measured;
 use super::piece::Piece;
-use super::predicates::{Prepared, guess};
+use super::predicates::Prepared;
 use super::top::Read;
 use super::{Morsel, Residual, ScanSource};
 use crate::batch::selected::Kept;
@@ -175,7 +175,7 @@ impl ScanSource {
         for (slot, (i, _)) in prepared.open.iter().enumerate() {
             let (measured, predicate) = (&mut state.measured[*i], &self.predicates[*i]);
             if !(predicate.optional && measured.skips()) {
-                order.push((measured.rank(guess(&predicate.predicate)), *i, slot));
+                order.push((measured.rank(predicate.guess()), *i, slot));
             }
         }
         for (slot, filter) in prepared.paths.filters.iter().enumerate() {

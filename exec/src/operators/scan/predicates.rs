@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use roaring::RoaringBitmap;
+use stoa_columnstore::internal::CollatedFilter;
 use stoa_columnstore::predicate::{KeyMembers, TextFilter};
 use stoa_columnstore::{Datum, KeySet, Predicate, PreparedFilter, Segment, Verdict};
 use stoa_plan::{DataType, Expr};
@@ -27,6 +28,8 @@ pub(super) struct ScanPredicate {
     pub optional: bool,
     /// The same condition, for strings without a dictionary.
     pub text: Option<Arc<TextFilter>>,
+    /// The same condition, if it uses a collation.
+    pub collated: Option<Arc<CollatedFilter>>,
 }
 
 impl ScanPredicate {
@@ -38,7 +41,36 @@ impl ScanPredicate {
                 return;
             }
         }
-        all.push(ScanPredicate { ordinal, predicate, optional: false, text });
+        all.push(ScanPredicate { ordinal, predicate, optional: false, text, collated: None });
+    }
+
+    /// See [`guess`].
+    pub fn guess(&self) -> u32 {
+        guess(self.collated.as_ref().and_then(|own| own.exact_keys(own.collation)).unwrap_or(&self.predicate))
+    }
+
+    /// The verdict of a segment's zone map.
+    fn verdict(&self, segment: &Segment) -> stoa_columnstore::Result<Verdict> {
+        match &self.collated {
+            Some(collated) => collated.verdict(segment, self.ordinal),
+            None => segment.verdict(self.ordinal, &in_sql_order(&self.predicate, segment.zone(self.ordinal)?)),
+        }
+    }
+
+    fn prepare(&self, segment: &Segment) -> stoa_columnstore::Result<PreparedFilter> {
+        let column = segment.pin(self.ordinal)?;
+        Ok(match &self.collated {
+            Some(collated) => column.prepare_collated(collated),
+            None => column.prepare(&in_sql_order(&self.predicate, column.zone())).with_text(self.text.clone()),
+        })
+    }
+
+    /// Keeps those of a few rows that pass. Returns false if it cannot test single values.
+    fn retain_passing(&self, segment: &Segment, rows: &mut Vec<u32>) -> stoa_columnstore::Result<bool> {
+        match &self.collated {
+            Some(collated) => collated.retain_passing(segment, self.ordinal, rows).map(|()| true),
+            None => segment.retain_passing(self.ordinal, &self.predicate, rows),
+        }
     }
 
     /// A run-time filter; nothing if it excludes few of the values within `bounds`.
@@ -56,7 +88,13 @@ impl ScanPredicate {
             KeyMembers::Bits(_) | KeyMembers::Bloom(_) => Predicate::KeySet(keys),
         };
         // A range costs next to nothing, and zone maps skip blocks by it.
-        Some(ScanPredicate { ordinal, optional: !matches!(predicate, Predicate::Range { .. }), predicate, text: None })
+        Some(ScanPredicate {
+            ordinal,
+            optional: !matches!(predicate, Predicate::Range { .. }),
+            predicate,
+            text: None,
+            collated: None,
+        })
     }
 }
 
@@ -79,7 +117,7 @@ impl ScanSource {
             _ => false,
         };
         self.predicates.retain(|known| known.ordinal != ordinal || !is_same(&known.predicate));
-        self.predicates.push(ScanPredicate { ordinal, predicate, optional: false, text: None });
+        self.predicates.push(ScanPredicate { ordinal, predicate, optional: false, text: None, collated: None });
         true
     }
 
@@ -189,8 +227,7 @@ impl Prepared {
             if !may_open(p.ordinal) {
                 return Ok(None);
             }
-            let predicate = in_sql_order(&p.predicate, segment.zone(p.ordinal)?);
-            let filter = segment.pin(p.ordinal)?.prepare(&predicate).with_text(p.text.clone());
+            let filter = p.prepare(segment)?;
             match filter.verdict() {
                 Verdict::None => return nothing(None),
                 Verdict::All => {}
@@ -214,7 +251,7 @@ pub(super) fn may_match(predicates: &[ScanPredicate], segment: &Segment) -> stoa
 fn retain_undecided(predicates: &mut Undecided<'_>, segment: &Segment) -> stoa_columnstore::Result<bool> {
     let mut at = 0;
     while let Some((_, p)) = predicates.get(at) {
-        match segment.verdict(p.ordinal, &in_sql_order(&p.predicate, segment.zone(p.ordinal)?))? {
+        match p.verdict(segment)? {
             Verdict::None => return Ok(false),
             Verdict::All => _ = predicates.remove(at),
             Verdict::Some => at += 1,
@@ -232,7 +269,7 @@ fn test_by_value(
 ) -> stoa_columnstore::Result<()> {
     let (few, mut at) = (if segment.is_in_memory() { 32 } else { 256 }, 0);
     while let Some((_, p)) = predicates.get(at).filter(|_| (1..=few).contains(&rows.len())) {
-        if (segment.is_in_memory() || may_open(p.ordinal)) && segment.retain_passing(p.ordinal, &p.predicate, rows)? {
+        if (segment.is_in_memory() || may_open(p.ordinal)) && p.retain_passing(segment, rows)? {
             predicates.remove(at);
         } else {
             at += 1;

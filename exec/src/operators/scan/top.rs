@@ -4,8 +4,9 @@ use std::cmp::Ordering;
 use std::sync::Arc;
 
 use arrow::array::ArrayRef;
+use stoa_columnstore::internal::ZoneMaps;
 use stoa_columnstore::{Column, Datum, Segment, Zone};
-use stoa_plan::ROW_ADDRESS;
+use stoa_plan::{Collation, ROW_ADDRESS};
 
 use super::morsel::ScanState;
 use super::{Morsel, ScanSource};
@@ -37,11 +38,11 @@ impl ScanSource {
         if threshold.ties.as_ref().is_none_or(|ties| ties.keys() > all_keys.len()) {
             all_keys.clear();
         }
-        match &key {
-            PushedKey::Column(ordinal) => self.order_morsels(*ordinal, &threshold)?,
+        match key.zoned() {
+            Some((ordinal, collation)) => self.order_morsels(ordinal, collation, &threshold)?,
             // It only saves reading other columns, and may fail for rows that do not reach the sort.
-            PushedKey::Computed(_, inputs) if !is_direct || self.outputs.len() <= inputs.len() => return Ok(()),
-            PushedKey::Computed(..) => {}
+            None if !is_direct || self.outputs.len() <= key.inputs().len() => return Ok(()),
+            None => {}
         }
         self.top = Some(Top { key, all_keys, threshold, is_direct });
         Ok(())
@@ -53,11 +54,12 @@ impl ScanSource {
     }
 
     /// Has the segments with the first rows by a column read first.
-    fn order_morsels(&mut self, ordinal: usize, threshold: &Threshold) -> Result<()> {
+    fn order_morsels(&mut self, ordinal: usize, collation: Option<Collation>, threshold: &Threshold) -> Result<()> {
         let mut segments = Vec::with_capacity(self.segments.len());
         for source in &self.segments {
             let column = self.stored_key(&source.scanned.segment, ordinal)?;
-            segments.push(column.map_or_else(Extremes::default, |column| Extremes::of(&column, threshold.descending())));
+            let zones = column.as_ref().and_then(|column| column.zone_maps(collation));
+            segments.push(zones.map_or_else(Extremes::default, |zones| Extremes::of(zones, threshold.descending())));
         }
         self.morsels.sort_by(|a, b| {
             let (x, y) = (&segments[a.segment], &segments[b.segment]);
@@ -69,11 +71,13 @@ impl ScanSource {
 
     /// Clears the mask of a morsel's rows that cannot be among the first ones: the number of blocks that zone maps excluded.
     pub(super) fn within_top(&self, state: &mut ScanState, segment: &Segment, morsel: Morsel) -> Result<u64> {
-        let Some(Top { key: PushedKey::Column(ordinal), threshold, .. }) = &self.top else { return Ok(0) };
+        let Some(Top { key, threshold, .. }) = &self.top else { return Ok(0) };
+        let Some((ordinal, collation)) = key.zoned() else { return Ok(0) };
         let Some(bound) = threshold.bound() else { return Ok(0) };
-        let Some(column) = self.stored_key(segment, *ordinal)? else { return Ok(0) };
+        let Some(column) = self.stored_key(segment, ordinal)? else { return Ok(0) };
         let known = state.bound.take().filter(|(of, known)| *of == morsel.segment && Arc::ptr_eq(&known.bound, &bound));
-        let (_, prepared) = state.bound.insert(known.unwrap_or_else(|| (morsel.segment, PreparedBound::new(bound, &column))));
+        let prepared = known.map_or_else(|| PreparedBound::new(bound, &column, collation), |(_, known)| Ok(known))?;
+        let (_, prepared) = state.bound.insert((morsel.segment, prepared));
         prepared.filter(&column, morsel.first_row, morsel.rows, &mut state.mask)
     }
 }
@@ -121,11 +125,11 @@ struct Extremes {
 }
 
 impl Extremes {
-    fn of(column: &Column, descending: bool) -> Extremes {
+    fn of(zones: &ZoneMaps, descending: bool) -> Extremes {
         let extreme = |zone: &Zone| if descending { zone.max.clone() } else { zone.min.clone() };
-        let last = column.encoded().rows().saturating_sub(1) / stoa_columnstore::BLOCK_ROWS;
-        let (a, b) = (extreme(&column.block_zone(0)), extreme(&column.block_zone(last)));
-        Extremes { first: extreme(column.zone()), is_reversed: order(&b, &a, descending) == Ordering::Less }
+        let last = (zones.zone().rows as usize).saturating_sub(1) / stoa_columnstore::BLOCK_ROWS;
+        let (a, b) = (extreme(&zones.block_zone(0)), extreme(&zones.block_zone(last)));
+        Extremes { first: extreme(zones.zone()), is_reversed: order(&b, &a, descending) == Ordering::Less }
     }
 
     fn compare(&self, other: &Extremes, descending: bool) -> Ordering {
