@@ -19,6 +19,7 @@ mod check;
 mod cluster;
 mod cluster_locks;
 mod cluster_processes;
+mod collated_scans;
 mod column_cache;
 mod command_line;
 mod comparisons;

@@ -12,17 +12,22 @@ use crate::expression::literal;
 use crate::operators::scan::statistics::value;
 use crate::{Batch, Layout, Result};
 
-/// The column whose least or greatest value a call returns, and the collation by which it compares.
-fn extreme_of(call: &AggregateCall) -> Option<(ColumnId, Option<Collation>)> {
-    let ([Expr::Column(id, _)], None) = (&call.args[..], &call.filter) else { return None };
+/// If a call is MIN or MAX, with or without a collation: what it compares, and whether it returns the greatest.
+pub(super) fn extreme_key(call: &AggregateCall) -> Option<(&Expr, bool)> {
+    let ([value], None) = (&call.args[..], &call.filter) else { return None };
     match (call.function, &call.order_by[..]) {
-        (AggregateFunction::Min | AggregateFunction::Max, _) => Some((*id, None)),
-        (AggregateFunction::FirstValue, [key]) if !key.nulls_first => {
-            let (text, collation) = key.expr.as_collation_key()?;
-            (text.as_column() == Some(*id)).then_some((*id, Some(collation)))
+        (AggregateFunction::Min | AggregateFunction::Max, _) => Some((value, call.function == AggregateFunction::Max)),
+        (AggregateFunction::FirstValue, [key]) if !key.nulls_first && key.expr.as_collation_key()?.0 == value => {
+            Some((&key.expr, key.descending))
         }
         _ => None,
     }
+}
+
+/// The column and the collation of such a call.
+fn extreme_of(call: &AggregateCall) -> Option<(ColumnId, Option<Collation>)> {
+    let (key, _) = extreme_key(call)?;
+    Some((key.without_collation_key().as_column()?, key.as_collation_key().map(|(_, collation)| collation)))
 }
 
 /// The type and collation of each input column, if an aggregation asks for nothing but their extremes, in one order each.

@@ -3,9 +3,10 @@
 use stoa_columnstore::TableDef;
 use stoa_columnstore::internal::{KeyRanges, MAX_KEY_BYTES, TableIndex, ordered_column, table_indexes};
 use stoa_plan::types::KeyColumn;
-use stoa_plan::{Aggregate, AggregateCall, AggregateFunction, Expr, Node, NodeId, Phase, Plan, SortKey};
+use stoa_plan::{Aggregate, AggregateCall, Expr, Node, NodeId, Phase, Plan, SortKey};
 
 use super::{IndexFilter, describe_index};
+use crate::operators::scan::extremes::extreme_key;
 use crate::operators::scan::keys::KeyBounds;
 use crate::operators::scan::stored_columns;
 
@@ -100,19 +101,9 @@ impl RowOrder {
     }
 
     fn of_call(input: &Plan, call: &AggregateCall) -> Option<RowOrder> {
-        let ([value], None) = (&call.args[..], &call.filter) else { return None };
-        match (call.function, &call.order_by[..]) {
-            (AggregateFunction::Min | AggregateFunction::Max, _) => {
-                let descending = call.function == AggregateFunction::Max;
-                let key = OrderKey { column: stored_key(input, value)?, descending, nulls_high: false };
-                Some(RowOrder { keys: vec![key], is_whole: true, is_extreme: true })
-            }
-            // MIN or MAX under a collation.
-            (AggregateFunction::FirstValue, [key]) if !key.nulls_first && key.expr.as_collation_key()?.0 == value => {
-                Some(RowOrder { is_extreme: true, ..RowOrder::new(input, &call.order_by)? })
-            }
-            _ => None,
-        }
+        let (compared, descending) = extreme_key(call)?;
+        let key = OrderKey { column: stored_key(input, compared)?, descending, nulls_high: false };
+        Some(RowOrder { keys: vec![key], is_whole: true, is_extreme: true })
     }
 }
 
