@@ -45,7 +45,7 @@ fn range(blocks: &PackedBlocks, first_row: usize, (low, high): (u64, u64), negat
     if !negated && is_sparse(mask, SPARSE_FOR_RANGES) {
         gathered(blocks, first_row, mask, &|values, passes| compare::range(values, low, high, passes));
     } else {
-        blocks.reader().retain_range(first_row / PACKED, (low, high), negated, mask);
+        blocks.retain_range(first_row / PACKED, (low, high), negated, mask);
     }
 }
 
@@ -84,7 +84,7 @@ type Test<'a, T> = &'a dyn Fn(&[T], &mut [u64; PACKED / 64]);
 fn gathered(blocks: &PackedBlocks, first_row: usize, words: &mut [u64], test: Test<'_, u64>) {
     let rows = words.len() * 64;
     retain_selected(words, &|selection, passes| {
-        test(&blocks.reader().read(first_row, rows, Some(selection), Affine::IDENTITY), passes);
+        test(&blocks.read(first_row, rows, Some(selection), Affine::IDENTITY), passes);
     });
 }
 

@@ -83,7 +83,7 @@ impl Deferred {
 
     fn positions(&self, first_row: usize, rows: usize, selection: Option<&[u32]>) -> Result<Vec<u32>> {
         let ends = match &self.positions {
-            Positions::Codes(codes) => return Ok(codes.reader().read(first_row, rows, selection, Affine::IDENTITY)),
+            Positions::Codes(codes) => return Ok(codes.read(first_row, rows, selection, Affine::IDENTITY)),
             Positions::RunEnds(ends) => ends,
         };
         let (mut known, mut decoded) = (None, [0; PACKED]);

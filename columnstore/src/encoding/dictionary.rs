@@ -175,7 +175,7 @@ impl Dictionary {
         selection: Option<&[u32]>,
         nulls: Option<NullBuffer>,
     ) -> Result<ArrayRef> {
-        let codes: Vec<u32> = self.codes.reader().read(first_row, rows, selection, Affine::IDENTITY);
+        let codes: Vec<u32> = self.codes.read(first_row, rows, selection, Affine::IDENTITY);
         if kind == Kind::Utf8 {
             return Ok(dictionary_array(codes, &self.entries, nulls));
         }

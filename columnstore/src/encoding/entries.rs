@@ -119,7 +119,7 @@ fn shape(bits: &[u64], entries: usize) -> Shape {
 
 /// Whether entries can have this encoding.
 pub(super) fn may_be(encoding: Encoding) -> bool {
-    matches!(encoding, Encoding::Plain | Encoding::BitPacked | Encoding::Fsst | Encoding::Nested)
+    matches!(encoding, Encoding::Plain | Encoding::BitPacked | Encoding::Fsst | Encoding::Zstd | Encoding::Nested)
 }
 
 /// Opens a blob of entries within a blob, and decodes it.

@@ -19,8 +19,18 @@ use crate::{Error, Result};
 /// A dictionary has no more entries.
 const DICTIONARY_LIMIT: usize = 1 << 16;
 
-/// Fewer bytes of strings in a segment, or strings of less than 32 bytes, are not worth slower reading.
+/// From this many bytes in a segment, strings of 32 bytes or more are worth compressing even if their blocks are not cached.
 const BULKY: usize = 16 << 20;
+/// Other strings are compressed by block from this many bytes.
+const MIN_COMPRESSED: usize = 64 << 10;
+/// Their blocks have at most this many bytes on average, because a lookup decompresses one.
+const MAX_BLOCK_BYTES: usize = 512 << 10;
+
+/// Whether `bytes` that expand into `values` values are better than `rival` bytes that are read in place. Besides its weight,
+/// an expansion costs half a bit per value, and 256 bytes to set up.
+pub(super) fn expansion_pays(bytes: usize, values: usize, rival: usize) -> bool {
+    (bytes as f64 * weight(Encoding::Zstd)) as usize + values / 16 + 256 < rival
+}
 
 /// What a byte of an encoding weighs against a byte of bit-packing: how much smaller it must be before its slower reading pays.
 fn weight(encoding: Encoding) -> f64 {
@@ -39,7 +49,7 @@ fn weight(encoding: Encoding) -> f64 {
         Encoding::Delta => 6.0,
         Encoding::RunLength => 1.5,
         // One row costs a block.
-        Encoding::Lz4 | Encoding::Zstd => 1.5,
+        Encoding::Lz4 | Encoding::Zstd => 1.4,
     }
 }
 
@@ -240,7 +250,7 @@ const DRAWN: usize = 4096;
 
 /// Whether a column of strings may have few enough distinct values for a dictionary: as many of the values drawn came before as do of
 /// [`DICTIONARY_LIMIT`] values that are equally frequent. The places are random, since equal steps miss values that come round.
-fn texts_repeat(values: &[&[u8]]) -> bool {
+pub(super) fn texts_repeat(values: &[&[u8]]) -> bool {
     if values.len() <= 2 * DRAWN {
         return repeats(values);
     }
@@ -385,6 +395,10 @@ impl<'a> Sample<'a> {
         self.blocks.iter().copied().flatten().map(|value| size(value)).sum()
     }
 
+    fn has_small_blocks(&self) -> bool {
+        self.sum(<[u8]>::len) <= self.blocks.len() * MAX_BLOCK_BYTES
+    }
+
     fn extrapolate(&self, stored: usize) -> usize {
         (stored as f64 / self.sum(<[u8]>::len).max(1) as f64 * self.total as f64) as usize + self.framing
     }
@@ -398,6 +412,16 @@ impl<'a> Sample<'a> {
         let sizes = self.blocks.iter().map(|block| Ok(compressed::block(codec, block)?.len()));
         Ok(self.extrapolate(sizes.sum::<Result<usize>>()?))
     }
+}
+
+/// The strings of a dictionary with zstd, if that pays against `rival` bytes. Entries of this encoding need format version 5.
+pub(super) fn compress_entries(array: &ArrayRef, rival: usize) -> Result<Option<Encoded>> {
+    let Some(values) = strings(array) else { return Ok(None) };
+    let (sample, pays) = (Sample::of(&values), |bytes: usize| expansion_pays(bytes, values.len(), rival));
+    if !sample.has_small_blocks() || !pays(sample.compressed_size(Codec::Zstd)?) {
+        return Ok(None);
+    }
+    Ok(encode_as(Encoding::Zstd, array)?.filter(|encoded| pays(encoded.bytes.len())))
 }
 
 /// The distinct values among the [`strings`] of an array, if they are few enough for a dictionary.
@@ -439,27 +463,13 @@ fn texts(array: &ArrayRef) -> Result<Option<Encoded>> {
     candidates.offer(Encoding::Fsst, *fsst_size + 9 * compressor.n_symbols());
     if is_bulky {
         candidates.offer(Encoding::Lz4, sample.compressed_size(Codec::Lz4)?);
+    }
+    if is_bulky || sample.total >= MIN_COMPRESSED && sample.has_small_blocks() {
         candidates.offer(Encoding::Zstd, sample.compressed_size(Codec::Zstd)?);
     }
     match candidates.best() {
         Some(Encoding::Fsst) => blob(array, Encoding::Fsst, |out| fsst::write(&values, &compressor, out)).map(Some),
         Some(encoding) => encode_as(encoding, array),
         None => Ok(None),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::texts_repeat;
-
-    #[test]
-    fn a_row_drawn_twice_is_no_repeat() {
-        for rows in [10_000u32, 50_000] {
-            for distinct in [3, rows / 2, rows] {
-                let texts: Vec<String> = (0..rows).map(|row| (row % distinct).to_string()).collect();
-                let values: Vec<&[u8]> = texts.iter().map(String::as_bytes).collect();
-                assert_eq!(texts_repeat(&values), distinct < rows, "{distinct} of {rows}");
-            }
-        }
     }
 }

@@ -24,8 +24,20 @@ fn sorted_and_clustered_strings_keep_their_dictionary() {
 }
 
 #[test]
-fn zstd_is_chosen_only_for_long_strings_that_rarely_repeat() {
+fn zstd_is_chosen_only_for_strings_that_rarely_repeat() {
     let url = |number: usize| Some(format!("https://example.com/catalog/garden/furniture/chairs?page={number:07}"));
     assert_eq!(chosen(300_000, |row| url(row / 3_000)), Encoding::Dictionary);
     assert_eq!(chosen(300_000, url), Encoding::Zstd);
+    assert_eq!(chosen(5_000, url), Encoding::Zstd);
+}
+
+#[test]
+fn a_row_drawn_twice_is_no_repeat() {
+    for rows in [10_000u32, 50_000] {
+        for distinct in [3, rows / 2, rows] {
+            let texts: Vec<String> = (0..rows).map(|row| (row % distinct).to_string()).collect();
+            let values: Vec<&[u8]> = texts.iter().map(String::as_bytes).collect();
+            assert_eq!(estimate::texts_repeat(&values), distinct < rows, "{distinct} of {rows}");
+        }
+    }
 }

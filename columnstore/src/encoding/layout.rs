@@ -29,6 +29,21 @@ impl Reader {
         Reader { buffer: self.buffer.clone(), at: self.at, is_lazy: true }
     }
 
+    /// The whole blob.
+    pub(super) fn source(&self) -> &Section {
+        &self.buffer
+    }
+
+    /// The offset of the next byte.
+    pub(super) fn position(&self) -> usize {
+        self.at
+    }
+
+    /// Whether the column loads its bulk sections itself.
+    pub(super) fn is_lazy(&self) -> bool {
+        self.is_lazy
+    }
+
     /// The next bytes, without a copy.
     pub(super) fn take(&mut self, bytes: usize) -> Result<Buffer, String> {
         let slice = self.skip(bytes)?;

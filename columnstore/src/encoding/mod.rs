@@ -11,6 +11,10 @@
 mod bitpacked;
 mod body;
 mod bulk;
+mod cascade;
+#[cfg(test)]
+mod cascade_tests;
+mod chunks;
 mod code_match;
 mod code_search;
 mod codes;
@@ -36,6 +40,7 @@ mod nulls;
 mod packed;
 mod pairs;
 mod plain;
+mod planes;
 mod residual;
 mod rows;
 mod runlength;
@@ -62,6 +67,7 @@ use arrow::datatypes::DataType;
 use crate::predicate::TextFilter;
 use crate::{BLOCK_ROWS, Datum, Error, Predicate, Result};
 use body::{Body, FilterPlan};
+pub(crate) use cascade::cascade;
 pub use codes::{CodeMapping, PackedCodes};
 use condition::{Condition, Kind};
 pub(crate) use estimate::{encode_plain, encode_uuids, encode_validity};

@@ -5,12 +5,14 @@
 //!                               form 1: bit per row, 1 = not NULL, LSB first, ceil(rows/8) bytes
 //!                               form 2: length:u32, a Roaring bitmap (portable format) of the rows that are NULL
 //!                               form 3: every row is NULL, no body
+//!                               form 4: length:u32, the body of form 1 as a zstd frame; only in cascaded blobs
 //! ```
 //! The writer takes the smaller of forms 1 and 2. Values of NULL rows are present in the payload, as whatever compresses best.
 
 use arrow::buffer::{BooleanBuffer, Buffer, MutableBuffer, NullBuffer};
 use roaring::RoaringBitmap;
 
+use super::compressed::{compress, decompress_into};
 use super::layout::Reader;
 use super::selection::Selection;
 
@@ -43,6 +45,13 @@ impl Nulls {
         out.extend(nulls.inner().bit_chunks().iter_padded().flat_map(u64::to_le_bytes).take(nulls.len().div_ceil(8)));
     }
 
+    /// The section in form 4, if it has a bitmap.
+    pub(super) fn compressed(&self) -> Result<Option<Vec<u8>>, String> {
+        let Nulls::Some(nulls) = self else { return Ok(None) };
+        let frame = compress(&nulls.validity()[..nulls.len().div_ceil(8)])?;
+        Ok(Some([&[4][..], &(frame.len() as u32).to_le_bytes(), &frame].concat()))
+    }
+
     /// Reads the section.
     pub(super) fn open(reader: &mut Reader, rows: usize) -> Result<Nulls, String> {
         match reader.u8()? {
@@ -66,6 +75,11 @@ impl Nulls {
                 Ok(Nulls::Some(NullBuffer::new(BooleanBuffer::new(bits.into(), 0, rows))))
             }
             3 => Ok(Nulls::All),
+            4 => {
+                let (length, mut bits) = (reader.u32()? as usize, MutableBuffer::from_len_zeroed(rows.div_ceil(8)));
+                decompress_into(&reader.take(length)?, bits.as_slice_mut())?;
+                Ok(Nulls::Some(NullBuffer::new(BooleanBuffer::new(bits.into(), 0, rows))))
+            }
             form => Err(format!("unknown NULL encoding {form}")),
         }
     }

@@ -4,22 +4,34 @@
 //! packed = bases:[u64; blocks] widths:[u8; blocks] blocks of 128*width bytes each      blocks = ceil(rows/1024)
 //! ```
 //! Value = base + packed value. The last block is filled up with zeros. The layout of a packed block is the kernels'.
+//! If the first width has its high bit set, [`super::chunks`] take the place of the blocks.
 
 use std::ops::Range;
 
 use arrow::buffer::Buffer;
 
+use super::chunks::Chunks;
 use super::layout::Reader;
+use super::span::spans;
 use super::width::{PACKED, WORDS, width_max};
 use crate::disk::paged::Section;
-use stoa_kernels::bitpack::{self, Blocks, Directory, packed_block_bytes};
-use stoa_kernels::{elementwise, probe};
+use stoa_kernels::bitpack::{self, Affine, Block, Blocks, Directory, Output, packed_block_bytes};
+use stoa_kernels::{elementwise, mask, probe};
+
+/// Marks a cascaded section in its first width.
+const CASCADED: u8 = 0x80;
 
 /// Packed blocks, checked.
 #[derive(Debug)]
 pub(super) struct PackedBlocks {
     directory: Directory,
-    data: Buffer,
+    data: Data,
+}
+
+#[derive(Debug)]
+enum Data {
+    InPlace(Buffer),
+    Cascaded(Box<Chunks>),
 }
 
 /// The base and width that a block gets.
@@ -53,18 +65,39 @@ impl PackedBlocks {
     pub(super) fn open(reader: &mut Reader, rows: usize) -> Result<Self, String> {
         let blocks = rows.div_ceil(PACKED);
         let bases = reader.u64s(blocks)?;
-        let widths = reader.take(blocks)?.to_vec();
+        let mut widths = reader.take(blocks)?.to_vec();
+        let is_cascaded = widths.first().is_some_and(|first| first & CASCADED != 0);
+        if is_cascaded {
+            widths[0] &= !CASCADED;
+        }
         if let Some(width) = widths.iter().find(|w| **w > 64) {
             return Err(format!("invalid bit width {width}"));
         }
         let directory = Directory::new(&bases, &widths).ok_or("too many packed blocks")?;
-        Ok(PackedBlocks { data: reader.bulk(directory.bytes())?, directory })
+        if !is_cascaded {
+            return Ok(PackedBlocks { data: Data::InPlace(reader.bulk(directory.bytes())?), directory });
+        }
+        let chunks = Chunks::open(reader, rows)?;
+        if !reader.is_lazy() {
+            chunks.load(directory.blocks(), 0..rows)?;
+        }
+        Ok(PackedBlocks { data: Data::Cascaded(Box::new(chunks)), directory })
+    }
+
+    /// Writes the section with these chunks in the place of its blocks.
+    pub(super) fn write_cascaded(&self, chunks: &[u8], out: &mut Vec<u8>) {
+        out.extend(self.frames().iter().flat_map(|block| block.base.to_le_bytes()));
+        out.extend(self.frames().iter().enumerate().map(|(at, block)| block.width | if at == 0 { CASCADED } else { 0 }));
+        out.extend_from_slice(chunks);
     }
 
     /// Loads the blocks of a non-empty range of values.
     pub(super) fn load(&self, source: &Section, values: Range<usize>) -> Result<(), String> {
-        let start = |block: usize| self.directory.blocks().get(block).map_or(self.data.len(), |block| block.start());
-        source.load(&self.data[start(values.start / PACKED)..start(values.end.div_ceil(PACKED))])
+        let start = |block: usize| self.directory.blocks().get(block).map_or(self.bytes(), |block| block.start());
+        match &self.data {
+            Data::InPlace(data) => source.load(&data[start(values.start / PACKED)..start(values.end.div_ceil(PACKED))]),
+            Data::Cascaded(chunks) => chunks.load(self.frames(), values),
+        }
     }
 
     /// For ascending values: the last block whose base does not exceed a value, or else the first.
@@ -72,10 +105,60 @@ impl PackedBlocks {
         self.directory.blocks().partition_point(|block| block.base <= value).saturating_sub(1)
     }
 
-    /// The kernels for many blocks.
+    /// The kernels for many blocks, unless a cascade is only partly expanded.
     #[inline]
-    pub(super) fn reader(&self) -> Blocks<'_> {
-        self.directory.over(&self.data)
+    pub(super) fn reader(&self) -> Option<Blocks<'_>> {
+        Some(self.directory.over(match &self.data {
+            Data::InPlace(data) => data.as_slice(),
+            Data::Cascaded(chunks) => chunks.whole()?,
+        }))
+    }
+
+    /// As [`Blocks::read`].
+    #[inline]
+    pub(super) fn read<T: Output>(&self, first_row: usize, rows: usize, selection: Option<&[u32]>, map: Affine) -> Vec<T> {
+        match self.reader() {
+            Some(blocks) => blocks.read(first_row, rows, selection, map),
+            None => self.read_by_block(first_row, rows, selection, map),
+        }
+    }
+
+    #[cold]
+    fn read_by_block<T: Output>(&self, first_row: usize, rows: usize, selection: Option<&[u32]>, map: Affine) -> Vec<T> {
+        let (mut out, mut wanted) = (Vec::with_capacity(selection.map_or(rows, <[u32]>::len)), Vec::new());
+        for span in spans(first_row, rows, selection) {
+            let directory = Directory::new(&[self.base(span.block)], &[self.width(span.block)]).expect("widths were checked");
+            let block = directory.over(self.packed(span.block));
+            if span.len() == span.rows {
+                out.extend(block.read::<T>(span.skip, span.rows, None, map));
+            } else {
+                span.positions(&mut wanted);
+                out.extend(block.read::<T>(0, PACKED, Some(&wanted), map));
+            }
+        }
+        out
+    }
+
+    /// As [`Blocks::retain_range`].
+    pub(super) fn retain_range(&self, first_block: usize, (low, high): (u64, u64), negated: bool, words: &mut [u64]) {
+        if let Some(blocks) = self.reader() {
+            return blocks.retain_range(first_block, (low, high), negated, words);
+        }
+        let mut within = [0; WORDS];
+        for (block, words) in (first_block..).zip(words.chunks_mut(WORDS)).filter(|(_, words)| mask::any(words)) {
+            self.range(block, low, high, &mut within);
+            words.iter_mut().zip(within).for_each(|(word, within)| *word &= if negated { !within } else { within });
+        }
+    }
+
+    /// The base and width of each block.
+    pub(super) fn frames(&self) -> &[Block] {
+        self.directory.blocks()
+    }
+
+    /// The size of all blocks in packed form.
+    pub(super) fn bytes(&self) -> usize {
+        self.directory.bytes()
     }
 
     /// Blocks.
@@ -87,7 +170,8 @@ impl PackedBlocks {
     pub(super) fn describe(&self) -> String {
         let (min, max) =
             self.directory.blocks().iter().map(|block| block.width).fold((64, 0), |(min, max), w| (w.min(min), w.max(max)));
-        if min >= max { format!("{max} bits") } else { format!("{min}..{max} bits") }
+        let cascade = if let Data::Cascaded(chunks) = &self.data { chunks.describe() } else { "" };
+        if min >= max { format!("{max} bits{cascade}") } else { format!("{min}..{max} bits{cascade}") }
     }
 
     /// The base of a block.
@@ -111,7 +195,12 @@ impl PackedBlocks {
     /// The packed bytes of a block.
     #[inline]
     pub(super) fn packed(&self, block: usize) -> &[u8] {
-        &self.data[self.directory.blocks()[block].start()..][..packed_block_bytes(self.width(block).into())]
+        let data = match &self.data {
+            Data::InPlace(data) => data.as_slice(),
+            Data::Cascaded(chunks) if let Some(whole) = chunks.whole() => whole,
+            Data::Cascaded(chunks) => return chunks.block(self.frames(), block),
+        };
+        &data[self.directory.blocks()[block].start()..][..packed_block_bytes(self.width(block).into())]
     }
 
     /// One value.

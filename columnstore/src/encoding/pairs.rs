@@ -93,11 +93,12 @@ fn retain<T: Output + compare::Element + Into<u64>>(
     subtract: impl Fn(T, T) -> T + Copy,
     words: &mut [u64],
 ) {
-    let columns =
-        columns.map(|BitPacked { frame, blocks }| (blocks.reader(), Affine { base: frame.base as u64, factor: frame.divisor }));
+    let columns = columns.map(|BitPacked { frame, blocks }| (blocks, Affine { base: frame.base as u64, factor: frame.divisor }));
     // Wider differences take longer per block.
-    if !bulk::is_sparse(words, SPARSE * 2 / size_of::<T>()) {
-        return retain_difference(columns, size_of::<T>(), (low.into(), high.into()), first_row / PACKED, words);
+    if !bulk::is_sparse(words, SPARSE * 2 / size_of::<T>())
+        && let [Some(left), Some(right)] = columns.map(|(blocks, map)| Some((blocks.reader()?, map)))
+    {
+        return retain_difference([left, right], size_of::<T>(), (low.into(), high.into()), first_row / PACKED, words);
     }
     let rows = words.len() * 64;
     bulk::retain_selected(words, &|selection, passes| {

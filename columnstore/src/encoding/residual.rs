@@ -302,7 +302,7 @@ macro_rules! narrow {
             }
 
             fn read(blocks: &PackedBlocks, frame: &Frame, first_row: usize, rows: usize, selection: Option<&[u32]>) -> Vec<Self> {
-                blocks.reader().read(first_row, rows, selection, Affine { base: frame.base as u64, factor: frame.divisor })
+                blocks.read(first_row, rows, selection, Affine { base: frame.base as u64, factor: frame.divisor })
             }
         }
     )*};
@@ -316,7 +316,7 @@ impl Integer for i128 {
     }
 
     fn read(blocks: &PackedBlocks, frame: &Frame, first_row: usize, rows: usize, selection: Option<&[u32]>) -> Vec<Self> {
-        let residuals: Vec<u64> = blocks.reader().read(first_row, rows, selection, Affine::IDENTITY);
+        let residuals: Vec<u64> = blocks.read(first_row, rows, selection, Affine::IDENTITY);
         residuals.iter().map(|residual| value(frame, *residual)).collect()
     }
 }

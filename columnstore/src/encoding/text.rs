@@ -263,7 +263,7 @@ impl Framing {
         if rows <= FEW {
             return Ok((from..from + rows).map(|row| self.lengths.get(block, row) as u32).collect());
         }
-        Ok(self.lengths.reader().read(block * PACKED + from, rows, None, Affine::IDENTITY))
+        Ok(self.lengths.read(block * PACKED + from, rows, None, Affine::IDENTITY))
     }
 }
 
@@ -321,4 +321,4 @@ const RUN_COST: usize = 40;
 
 const OUT_OF_BOUNDS: &str = "strings out of bounds";
 /// The error of a read that is too large for one array.
-const TOO_LONG: &str = "more than 4 GiB of strings at once";
+pub(super) const TOO_LONG: &str = "more than 4 GiB of strings at once";

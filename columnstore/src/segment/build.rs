@@ -18,7 +18,7 @@ use crate::Result;
 use crate::definition::{BitmapIndex, ColumnDef};
 use crate::disk::{Disk, DiskFile};
 use crate::encoding::shredded::{Child, shred};
-use crate::encoding::{Encoded, EncodedColumn, Encoding, encode, encode_plain, encode_uuids, encode_validity};
+use crate::encoding::{Encoded, EncodedColumn, Encoding, cascade, encode, encode_plain, encode_uuids, encode_validity};
 use crate::index::bitmap_index::{AUTO_ROWS, AUTO_VALUES, DECLARED_VALUES, build as build_index, estimate_bytes};
 use crate::index::collated::CollatedSummary;
 use crate::index::sketch::Sketch;
@@ -31,6 +31,9 @@ use crate::version::{NATIVE_VERSION, VERSION_5};
 const MIN_SHREDDED_ROWS: usize = crate::BLOCK_ROWS;
 /// Documents that repeat this often are left to a dictionary, which evaluates paths once per entry.
 const DOCUMENT_REPEATS: u64 = 256;
+
+/// Smaller columns would save little, and are soon merged.
+const MIN_CASCADED_ROWS: usize = 2 * crate::BLOCK_ROWS;
 
 /// The encodings that a new segment may use.
 #[derive(Clone, Copy)]
@@ -72,7 +75,7 @@ pub(crate) fn build_segment(
         .par_iter()
         .zip(columns)
         .with_max_len(1)
-        .map(|(definition, column)| stoa_scheduler::step(|| build_column(definition, column, format)))
+        .map(|(definition, column)| stoa_scheduler::step(|| cascaded(build_column(definition, column, format)?, format)))
         .collect();
     let mut writer = SegmentWriter::create(disk, path)?;
     let footers: Vec<_> = built.into_iter().map(|column| write_column(&mut writer, column?)).collect::<Result<_>>()?;
@@ -80,6 +83,18 @@ pub(crate) fn build_segment(
     let (buffered, written) = writer.finish(&footer)?;
     let file = buffered.into_inner().map_err(crate::error::io_error(path))?;
     Ok(BuiltSegment { file: file.0, written, version: required_version(&footers) })
+}
+
+/// Applies the second stage of encoding to a column and its children, if the format allows it.
+fn cascaded(mut column: BuiltColumn, format: SegmentFormat) -> Result<BuiltColumn> {
+    let (footer, data) = (&mut column.footer, &mut column.data);
+    let rows = footer.zone.rows as usize;
+    if format.version >= VERSION_5 && rows >= MIN_CASCADED_ROWS {
+        stoa_scheduler::checkpoint();
+        footer.is_cascaded = cascade(footer.encoding, &footer.ty, rows, data)?;
+        column.children = column.children.into_iter().map(|child| cascaded(child, format)).collect::<Result<_>>()?;
+    }
+    Ok(column)
 }
 
 fn write_column(writer: &mut SegmentWriter<impl Write>, column: BuiltColumn) -> Result<ColumnFooter> {
@@ -201,6 +216,7 @@ fn built(column: &ArrayRef, summary: Summary, encoded: Encoded, bitmap_index: Ve
     let footer = ColumnFooter {
         ty: column.data_type().clone(),
         encoding: encoded.encoding,
+        is_cascaded: false,
         data: Blob::default(),
         block_zones: Blob::default(),
         bitmap_index: Blob::default(),

@@ -16,11 +16,16 @@ use crate::index::sketch::Sketch;
 use crate::index::zone::Zone;
 use crate::values::types::{MAX_DEPTH, read_type, write_type};
 
+/// Added to the encoding tag of a cascaded column, so that older releases refuse the file.
+const CASCADED: u8 = 0x80;
+
 /// The footer's entry of one column.
 #[derive(Clone, Debug)]
 pub(crate) struct ColumnFooter {
     pub(crate) ty: DataType,
     pub(crate) encoding: Encoding,
+    /// Whether some sections of the data are compressed further.
+    pub(crate) is_cascaded: bool,
     pub(crate) data: Blob,
     pub(crate) block_zones: Blob,
     pub(crate) bitmap_index: Blob,
@@ -60,6 +65,9 @@ impl ColumnFooter {
 
     /// The format version that reading it requires.
     pub(crate) fn version(&self) -> u32 {
+        if self.is_cascaded {
+            return crate::version::VERSION_5;
+        }
         let of_zones = if self.key_zones.length > 0 { crate::version::VERSION_5 } else { 0 };
         self.encoding.version().max(of_zones).max(required_version(&self.children))
     }
@@ -88,7 +96,7 @@ fn write_columns(
     for (i, from) in columns.iter().enumerate() {
         let mut to = list.reborrow().get(i as u32);
         write_type(&from.ty, to.reborrow().init_type());
-        to.set_encoding(from.encoding as u8);
+        to.set_encoding(from.encoding.tag() | if from.is_cascaded { CASCADED } else { 0 });
         write_blob(from.data, page_checksums, to.reborrow().init_data());
         write_blob(from.block_zones, page_checksums, to.reborrow().init_block_zones());
         write_blob(from.bitmap_index, page_checksums, to.reborrow().init_bitmap_index());
@@ -177,7 +185,7 @@ pub(crate) fn decode_footer(bytes: &[u8]) -> Result<(u64, Vec<ColumnFooter>), St
 
 /// The outer error is the message's, the inner one the content's.
 fn read_column(from: column::Reader<'_>, rows: u64, footer: &[u8]) -> capnp::Result<Result<ColumnFooter, String>> {
-    let Some(encoding) = Encoding::from_tag(from.get_encoding()) else {
+    let Some(encoding) = Encoding::from_tag(from.get_encoding() & !CASCADED) else {
         return Ok(Err(format!("unknown encoding {}", from.get_encoding())));
     };
     let Some(sketch) = Sketch::from_bytes(from.get_sketch()?) else {
@@ -204,6 +212,7 @@ fn read_column(from: column::Reader<'_>, rows: u64, footer: &[u8]) -> capnp::Res
     Ok(Ok(ColumnFooter {
         ty,
         encoding,
+        is_cascaded: from.get_encoding() & CASCADED != 0,
         data: read_blob(from.get_data()?, footer),
         block_zones: read_blob(from.get_block_zones()?, footer),
         bitmap_index: read_blob(from.get_bitmap_index()?, footer),

@@ -30,6 +30,7 @@ impl HeapColumn {
         let footer = ColumnFooter {
             ty: def.columns[ordinal].ty.clone(),
             encoding: Encoding::Constant,
+            is_cascaded: false,
             data: Blob { length: blob.len() as u64, ..Blob::default() },
             block_zones: Blob::default(),
             bitmap_index: Blob::default(),
