@@ -57,6 +57,7 @@ mod hand_over;
 mod history;
 mod identity;
 mod index_scans;
+mod ordered_indexes;
 mod integer_key_groups;
 mod isolation;
 mod join_paths;

@@ -286,6 +286,13 @@ mod tests {
     }
 
     #[test]
+    fn the_layout_never_changes() {
+        let bytes = built(&(Arc::new(StringViewArray::from(vec!["c", "a", "b"])) as ArrayRef));
+        let words = bytes.as_chunks().0.iter().map(|word| u32::from_le_bytes(*word));
+        assert_eq!(Vec::from_iter(words.take(9)), [u32::from_le_bytes(*b"SIO1"), 7, 0, 3, 1, 2, 0x0161_0000, 0b00_10_01, 0]);
+    }
+
+    #[test]
     fn damage_is_detected() {
         let column: ArrayRef = Arc::new(StringViewArray::from_iter_values((0..200).map(|row| row.to_string())));
         let bytes = built(&column);

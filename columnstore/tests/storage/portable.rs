@@ -201,6 +201,20 @@ fn segment_files_from_x86_are_read() {
     assert_read(DIRECTORY);
 }
 
+#[test]
+fn an_ordered_index_replaces_the_hash_file_of_an_earlier_release() {
+    let folder = tempfile::tempdir().unwrap();
+    copy(&golden("v4-encodings"), folder.path());
+    let kinds = || {
+        let paths = std::fs::read_dir(folder.path().join("tables/1/0")).unwrap().map(|entry| entry.unwrap().path());
+        let indexes = paths.filter(|path| path.extension().is_some_and(|extension| extension == "index"));
+        Vec::from_iter(indexes.filter_map(|path| std::fs::read(path).ok()?.first_chunk::<4>().copied()))
+    };
+    assert_eq!(kinds(), [*b"SIH1"]);
+    let _database = Database::open(folder.path(), options(1 << 20)).unwrap();
+    stoa_testing::wait_until("the index is upgraded", || kinds() == [*b"SIO1"]);
+}
+
 fn assert_read(directory: &str) {
     let folder = tempfile::tempdir().unwrap();
     copy(&golden(directory), folder.path());

@@ -20,7 +20,7 @@ const ROWS: &str = "SELECT x * 7919 % 100003, x, x % 1000, concat('s', x % 777) 
 const LOOKUPS: &str = "SELECT x FROM t WHERE id = 15838; SELECT sum(x) FROM t WHERE u IN (5, 999); SELECT count(*) FROM t";
 const FOUND: [&str; 3] = ["2", "144048", "12000"];
 
-/// Two partitions get one segment each, with two indexes.
+/// Two partitions get one segment each, with three index files: the primary key has a hash table too.
 fn filled() -> String {
     format!("{CREATE}; INSERT INTO t {ROWS}; OPTIMIZE TABLE t FLUSH; CREATE INDEX by_u ON t (u)")
 }
@@ -40,7 +40,7 @@ fn damaged_missing_and_disabled_indexes_change_no_result() {
     let folder = folder.path();
     ok(&open(folder), &filled());
     let (paths, good) = (files(folder, "index"), contents(folder));
-    assert!(paths.len() == 4 && good.concat().len() < 2 * 12_000 * 53 / 10);
+    assert!(paths.len() == 6 && good.concat().len() < 12_000 * 9);
     for (kind, while_mapped) in (0..4).flat_map(|kind| [(kind, false), (kind, true)]) {
         let session = open(folder);
         if while_mapped {
@@ -51,7 +51,7 @@ fn damaged_missing_and_disabled_indexes_change_no_result() {
             let damaged = match kind {
                 0 => fs::write(path, flipped.collect::<Vec<u8>>()),
                 1 => fs::write(path, &good[at][..1000]),
-                2 => fs::write(path, &good[(at + 1) % 4]),
+                2 => fs::write(path, &good[(at + 1) % 6]),
                 _ => fs::remove_file(path),
             };
             damaged.unwrap();
@@ -73,13 +73,13 @@ fn files_follow_the_definition() {
     let (session, backup) = (open(folder.path()), backup.path().display());
     ok(&session, &filled());
     for (sql, indexes) in [
-        ("CREATE INDEX two ON t (u, s)", 3),
+        ("CREATE INDEX two ON t (u, s)", 4),
         ("DROP INDEX by_u", 3),
         ("ALTER TABLE t RENAME COLUMN s TO z", 3),
         ("ALTER TABLE t ALTER COLUMN u TYPE BIGINT; OPTIMIZE TABLE t FULL", 3),
-        ("ALTER TABLE t DROP COLUMN z, ADD COLUMN s INT DEFAULT 4, ADD INDEX (s)", 3),
-        (&format!("BACKUP TO '{backup}'; DROP TABLE t PURGE; RESTORE TABLE t FROM '{backup}'; OPTIMIZE TABLE t FLUSH"), 3),
-        ("DROP INDEX two, s", 1),
+        ("ALTER TABLE t DROP COLUMN z, ADD COLUMN s INT DEFAULT 4, ADD INDEX (s)", 4),
+        (&format!("BACKUP TO '{backup}'; DROP TABLE t PURGE; RESTORE TABLE t FROM '{backup}'; OPTIMIZE TABLE t FLUSH"), 4),
+        ("DROP INDEX two, s", 2),
     ] {
         ok(&session, sql);
         assert_eq!(ok(&session, LOOKUPS), FOUND, "{sql}");
@@ -99,7 +99,8 @@ fn sorted_keys_are_enforced_without_a_hash_table() {
         ok(&session, &format!("{}; OPTIMIZE TABLE {table} FULL; DELETE FROM {table} WHERE b % 100 = 0", insert(2)));
         assert_eq!(ok(&session, &format!("{}; {}; SELECT count(*) FROM {table}", insert(5001), insert(1))), ["24000"]);
     }
-    wait_until("the indexes are written", || contents(folder.path()).concat().len() == 4 * 128);
+    wait_until("the indexes are written", || contents(folder.path()).len() == 8);
+    assert!(contents(folder.path()).concat().len() < 24_000 / 3, "neither a hash table nor a permutation is stored");
 }
 
 #[test]
@@ -143,15 +144,15 @@ fn replicas_and_moved_copies_build_and_drop_their_own_files() {
     cluster.ok("DROP DATABASE stoa; CREATE DATABASE stoa PARTITIONS 2");
     cluster.wait_for_replicas(2);
     cluster.ok(&filled());
-    wait_until("all copies have indexes", || contents(cluster.path()).len() == 8);
+    wait_until("all copies have indexes", || contents(cluster.path()).len() == 12);
     let [third, fourth] = ["third", "fourth"].map(|name| new_leaf(&cluster, name));
     cluster.ok(&format!("ADD LEAF '{}'; ADD LEAF '{}'; REBALANCE PARTITIONS ON stoa", third.address, fourth.address));
     cluster.ok(&format!("REMOVE LEAF '{}'; REMOVE LEAF '{}'", cluster.address(1), cluster.address(2)));
-    wait_until("the new leaf has indexes", || contents(&cluster.path().join("third")).len() == 4);
+    wait_until("the new leaf has indexes", || contents(&cluster.path().join("third")).len() == 6);
     let found = cluster.ok(&format!("INSERT IGNORE INTO t {ROWS}; {LOOKUPS}"));
     assert!(FOUND.iter().all(|value| found.lines().any(|line| line == *value)), "{found}");
     cluster.ok("DROP INDEX by_u ON t");
-    wait_until("the dropped index is deleted", || contents(&cluster.path().join("third")).len() == 2);
+    wait_until("the dropped index is deleted", || contents(&cluster.path().join("third")).len() == 4);
 }
 
 #[test]
@@ -191,7 +192,7 @@ fn a_cancelled_build_is_finished_in_the_background() {
     let session = open(folder.path());
     cancel.cancel();
     assert!(session.store().wait_for_indexes("t", &cancel).is_err());
-    wait_until("the indexes are built", || contents(folder.path()).len() == 4);
+    wait_until("the indexes are built", || contents(folder.path()).len() == 6);
     assert_answers(&session);
 }
 
