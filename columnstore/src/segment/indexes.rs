@@ -21,6 +21,7 @@ use stoa_types::KeyColumn;
 use super::stored::StoredSegment;
 use super::{Segment, SegmentDisk, ticks};
 use crate::Result;
+use crate::cache::{Cached, Charged};
 use crate::definition::collation::comparison_key;
 use crate::definition::indexes::{ordered_column, table_indexes};
 use crate::disk::Disk;
@@ -37,11 +38,15 @@ const MIN_FILE_ROWS: usize = 4096;
 /// Asks the data directory to build missing index files.
 pub(crate) type WakeIndexer = Arc<OnceLock<Box<dyn Fn() + Send + Sync>>>;
 
+type CachedIndex = Cached<Charged<SegmentIndex>>;
+
 /// The indexes that a segment has.
 #[derive(Default)]
 pub(super) struct Indexes {
     /// By [`Segment::index_owner`]. `None`: the file is not opened yet.
     known: RwLock<BTreeMap<u64, Option<Arc<SegmentIndex>>>>,
+    /// Those of a segment that is too small for index files.
+    cached: RwLock<BTreeMap<u64, Arc<CachedIndex>>>,
     /// Held while a file is written or removed. Commits may wait for it, so its holder never yields to the scheduler.
     writing: Mutex<()>,
     /// Keeps a statement and the background pass from doing the same build.
@@ -216,6 +221,17 @@ impl Segment {
         probe: impl Fn(&SegmentIndex) -> std::result::Result<T, Damaged>,
     ) -> Result<T> {
         let (stored, owner) = (&self.stored, self.owner_of(kind, columns));
+        let invalid = |Damaged| corrupt(self.path(), "an index was damaged in memory");
+        if self.rows() < MIN_FILE_ROWS && !self.is_in_memory() {
+            let slot = stored.indexes.cached.read().get(&owner).cloned();
+            let slot = slot.unwrap_or_else(|| Arc::clone(stored.indexes.cached.write().entry(owner).or_default()));
+            let index = slot.get_or_try_insert(|| {
+                let bytes = self.build_index(kind, columns, || ())?;
+                let size = bytes.len();
+                SegmentIndex::open(owner, bytes).map(|index| Charged::new(index, size)).map_err(invalid)
+            })?;
+            return probe(&index).map_err(invalid);
+        }
         if let Some(found) = stored.probe_index(owner, &probe) {
             return Ok(found);
         }
@@ -225,7 +241,6 @@ impl Segment {
         if let Some(found) = known.and_then(|known| probe(&*known.or_else(|| stored.map_index(owner).map(Arc::new))?).ok()) {
             return Ok(found);
         }
-        let invalid = |Damaged| corrupt(self.path(), "an index was damaged in memory");
         let bytes = self.build_index(kind, columns, || ())?;
         let mapped = stored.write_index(owner, &bytes).ok().and_then(|()| stored.map_index(owner));
         let built = SegmentIndex::open(owner, bytes).map_err(invalid)?;
