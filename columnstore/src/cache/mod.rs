@@ -163,7 +163,7 @@ impl<T> Drop for Charged<T> {
 }
 
 /// The slots of one segment, which can be pinned together.
-#[derive(Clone, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct Group(Arc<AtomicUsize>);
 
 impl Group {

@@ -14,8 +14,10 @@ pub(super) trait Evict: Send + Sync {
 }
 
 /// A value that is built on first use, and again after an eviction. It allocates nothing before that.
+#[derive(Debug)]
 pub(crate) struct Cached<T>(OnceLock<Arc<Slot<T>>>);
 
+#[derive(Debug)]
 struct Slot<T> {
     value: RwLock<Option<Charged<Arc<T>>>>,
     is_referenced: AtomicBool,

@@ -14,6 +14,7 @@ use super::column::Column;
 use super::file::{Blob, SegmentWriter};
 use super::footer::{ColumnFooter, encode_footer, required_version};
 use super::heap_column::HeapColumn;
+use super::sketch::FooterSketch;
 use crate::Result;
 use crate::definition::{BitmapIndex, ColumnDef};
 use crate::disk::{Disk, DiskFile};
@@ -164,7 +165,7 @@ fn build_shredded(column: &ArrayRef, index: BitmapIndex, always: bool) -> Result
         let mut child =
             if is_typed { build_leaf(&values, index, encode)? } else { build_parent(&values, encode(&values)?, vec![]) };
         // The paths of different segments are unrelated, so their sketches are never merged.
-        child.footer.sketch = Sketch::default();
+        child.footer.sketch = FooterSketch::Built(Sketch::default());
         Ok(child)
     };
     let children = children.into_par_iter().with_max_len(1).map(|child| stoa_scheduler::step(|| build(child)));
@@ -223,7 +224,7 @@ fn built(column: &ArrayRef, summary: Summary, encoded: Encoded, bitmap_index: Ve
         key_zones: Blob::default(),
         collated: None,
         distinct: summary.sketch.estimate(),
-        sketch: summary.sketch,
+        sketch: FooterSketch::Built(summary.sketch),
         frequent: summary.frequent,
         zone: summary.zone,
         raw_bytes: summary.raw_bytes,

@@ -6,13 +6,13 @@ use stoa_schema::segment_capnp::{blob, bounds, collated_summary, column, segment
 use stoa_types::Collation;
 
 use super::file::Blob;
+use super::sketch::FooterSketch;
 use crate::Datum;
 use crate::disk::paged::{offset_in, page_checksum_bytes};
 use crate::encoding::Encoding;
 use crate::index::alphabet::Alphabet;
 use crate::index::collated::CollatedSummary;
 use crate::index::frequent::Frequent;
-use crate::index::sketch::Sketch;
 use crate::index::zone::Zone;
 use crate::values::types::{MAX_DEPTH, read_type, write_type};
 
@@ -34,7 +34,7 @@ pub(crate) struct ColumnFooter {
     pub(crate) collated: Option<Box<CollatedSummary>>,
     pub(crate) zone: Zone,
     pub(crate) distinct: u64,
-    pub(crate) sketch: Sketch,
+    pub(crate) sketch: FooterSketch,
     pub(crate) frequent: Frequent,
     pub(crate) raw_bytes: u64,
     pub(crate) children: Vec<ColumnFooter>,
@@ -103,7 +103,7 @@ fn write_columns(
         to.set_nulls(from.zone.nulls);
         write_bounds(&from.zone, to.reborrow().init_bounds());
         to.set_distinct(from.distinct);
-        to.set_sketch(&from.sketch.to_bytes());
+        to.set_sketch(&from.sketch.read(&[]).unwrap_or_default().to_bytes());
         to.set_most_frequent(from.frequent.first as u32);
         to.set_tenth_frequent(from.frequent.tenth as u32);
         to.set_raw_bytes(from.raw_bytes);
@@ -188,7 +188,7 @@ fn read_column(from: column::Reader<'_>, rows: u64, footer: &[u8]) -> capnp::Res
     let Some(encoding) = Encoding::from_tag(from.get_encoding() & !CASCADED) else {
         return Ok(Err(format!("unknown encoding {}", from.get_encoding())));
     };
-    let Some(sketch) = Sketch::from_bytes(from.get_sketch()?) else {
+    let Some(sketch) = FooterSketch::within(footer, from.get_sketch()?) else {
         return Ok(Err("its distinct-count sketch is invalid".into()));
     };
     let ty = match read_type(from.get_type()?) {

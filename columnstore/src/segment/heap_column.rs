@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 use super::column::Column;
 use super::file::Blob;
 use super::footer::ColumnFooter;
+use super::sketch::FooterSketch;
 use crate::definition::TableDef;
 use crate::encoding::Encoding;
 use crate::index::frequent::Frequent;
@@ -38,7 +39,7 @@ impl HeapColumn {
             collated: None,
             zone,
             distinct: sketch.estimate(),
-            sketch,
+            sketch: FooterSketch::Built(sketch),
             frequent,
             raw_bytes: raw_bytes * rows as u64,
             children: Vec::new(),

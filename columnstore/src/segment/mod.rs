@@ -19,6 +19,7 @@ mod new_file;
 mod opened;
 mod page_repair;
 mod rows;
+mod sketch;
 pub(crate) mod sort;
 mod state_file;
 mod states;
@@ -349,15 +350,17 @@ impl Segment {
     }
 
     /// The sketch and the frequent values of a column. Rows in memory are counted on first use.
-    pub(crate) fn value_counts(&self, ordinal: usize) -> Result<(&Sketch, Frequent)> {
+    pub(crate) fn value_counts(&self, ordinal: usize) -> Result<(Sketch, Frequent)> {
         let (Some(memory), Err(slot)) = (&self.memory, self.place(ordinal)) else {
-            return self.footer(ordinal).map(|footer| (&footer.sketch, footer.frequent));
+            let footer = self.footer(ordinal)?;
+            let sketch = footer.sketch.read(self.stored.current().map_or(&[], |opened| opened.file.footer()));
+            return Ok((sketch.ok_or_else(|| self.column_error(ordinal, "its sketch is damaged"))?, footer.frequent));
         };
         let (sketch, frequent) = self.on_heap(ordinal, slot)?.counts.get_or_init(|| {
             let Summary { sketch, frequent, .. } = summarize(&memory.columns[ordinal], 0);
             (sketch, frequent)
         });
-        Ok((sketch, *frequent))
+        Ok((sketch.clone(), *frequent))
     }
 
     /// Size of a column's values before encoding, and encoded.

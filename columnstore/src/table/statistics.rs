@@ -117,7 +117,7 @@ impl Merged {
             max_unknown: has_values && zone.max.is_none(),
             inexact: has_values && !zone.exact,
             nulls: zone.nulls,
-            sketch: sketch.clone(),
+            sketch,
             frequent,
             raw_bytes,
             encoded_bytes,

@@ -1,0 +1,45 @@
+//! The distinct-count sketch of a column. It is most of a footer, so it stays in the file until the optimizer needs it.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use crate::cache::{Cached, Charged};
+use crate::checksum::checksum;
+use crate::disk::paged::offset_in;
+use crate::index::sketch::Sketch;
+
+/// The most heap memory of a decoded sketch.
+const SKETCH_BYTES: usize = 4 << 10;
+
+#[derive(Clone, Debug)]
+pub(crate) enum FooterSketch {
+    Built(Sketch),
+    /// Bytes of the mapped footer. The checksum detects changes since the footer was verified.
+    Stored {
+        place: Range<usize>,
+        checksum: u64,
+        decoded: Arc<Cached<Charged<Sketch>>>,
+    },
+}
+
+impl FooterSketch {
+    /// Refers to a slice of a verified footer.
+    pub(super) fn within(footer: &[u8], bytes: &[u8]) -> Option<FooterSketch> {
+        let start = offset_in(footer, bytes)?;
+        Some(FooterSketch::Stored { place: start..start + bytes.len(), checksum: checksum(bytes), decoded: Arc::default() })
+    }
+
+    /// `None` if its bytes in the footer are damaged.
+    pub(super) fn read(&self, footer: &[u8]) -> Option<Sketch> {
+        match self {
+            FooterSketch::Built(sketch) => Some(sketch.clone()),
+            FooterSketch::Stored { place, checksum: expected, decoded } => {
+                let decode = || {
+                    let bytes = footer.get(place.clone()).map(<[u8]>::to_vec).filter(|bytes| checksum(bytes) == *expected)?;
+                    Some(Charged::new(Sketch::from_bytes(&bytes)?, SKETCH_BYTES))
+                };
+                decoded.get_or_try_insert(|| decode().ok_or(())).ok().map(|sketch| Sketch::clone(&sketch))
+            }
+        }
+    }
+}
