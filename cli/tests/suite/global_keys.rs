@@ -113,6 +113,8 @@ fn keys_follow_their_table() {
         ("ALTER TABLE u ADD x INT FIRST; ALTER TABLE u DROP COLUMN x", "u"),
         ("ALTER TABLE u DROP INDEX mail; ALTER TABLE u ADD UNIQUE (email)", "u"),
         ("ALTER TABLE u MODIFY id BIGINT NOT NULL", "u"),
+        ("ALTER TABLE u ADD x INT; ALTER TABLE u SHARD KEY (x)", "u"),
+        ("ALTER TABLE u DROP COLUMN x", "u"),
         ("TRUNCATE u; INSERT INTO u SELECT * FROM oracle", "u"),
         (&format!("CREATE TABLE v ({COLUMNS}) AS SELECT * FROM u"), "v"),
         (&format!("BACKUP DATABASE stoa TO '{place}'; RESTORE TABLE v AS w FROM '{place}'"), "w"),

@@ -8,6 +8,7 @@ use arrow::datatypes::UInt64Type;
 use stoa_columnstore::{TableDef, partition_of};
 use stoa_exec::Parameters;
 use stoa_exec::internal::{ParameterValues, shard_hashes_with};
+use stoa_plan::internal::has_volatile_calls;
 use stoa_plan::{ColumnId, DataType, Field, Node, Plan, Query, Scan, ScanColumn};
 
 use super::{Cluster, encode, read_rows};
@@ -28,7 +29,7 @@ pub(super) fn locate(cluster: &Cluster, database: &Database, query: &Query, valu
     let (entry, hash) = keys.find_map(|(global, table)| {
         let entry = entry_query(scan, &global.key.columns, &table)?.with_values(values);
         let hashes = shard_hashes_with(only_scan(&entry.root)?, &Parameters::default())?;
-        (hashes.len() == 1).then(|| (entry, hashes[0]))
+        (hashes.len() == 1 && !has_volatile_calls(&entry.root)).then(|| (entry, hashes[0]))
     })?;
     let partition = |hash| partition_of(hash, database.masters.len()) as u32;
     let address = database.master(partition(hash)).ok()?;

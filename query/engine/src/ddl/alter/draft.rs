@@ -302,6 +302,7 @@ impl<'s> Draft<'s> {
     fn drop_column(&mut self, name: &str) -> Result<()> {
         let ordinal = self.ordinal(name)?;
         self.dropped_sequences.extend(self.def.computed(ordinal).and_then(Computed::sequence).map(str::to_owned));
+        self.reshard_without(ordinal)?;
         self.change(&Change::DropColumn(name.to_owned()))?;
         self.columns.remove(ordinal);
         self.check_references()

@@ -1,13 +1,14 @@
 //! MySQL's column clauses: redeclaring and moving a column, dropping it from keys, and the AUTO_INCREMENT counter.
 
-use stoa_columnstore::Computed;
+use stoa_columnstore::internal::has_global_keys;
+use stoa_columnstore::{Computed, TableDef};
 use stoa_error::Cause;
 use stoa_sql::internal::StoredSql;
 use stoa_sql::{CreateSequence, Dialect, RowValue};
 
 use super::{Draft, Numbering, Source};
 use crate::ddl::alter::{counter, keys};
-use crate::ddl::{definition, series};
+use crate::ddl::{definition, distribution, series};
 use crate::statements::expressions::is_generated;
 use crate::{Error, Result};
 
@@ -49,13 +50,23 @@ impl Draft<'_> {
         Ok(())
     }
 
+    /// A table with global keys may have been given any of its keys as the shard key, so another one can take over.
+    pub(super) fn reshard_without(&mut self, ordinal: usize) -> Result<()> {
+        if self.def.shard_key.contains(&(ordinal as u32)) && has_global_keys(&self.def) {
+            self.def = distribution::choose(self.writes.cx(), TableDef { shard_key: vec![], ..self.def.clone() }, false)?;
+            self.rebuilds = true;
+        }
+        Ok(())
+    }
+
     fn generate(&mut self, ordinal: usize, expression: &str) -> Result<()> {
+        self.drop_auto_increment(ordinal)?;
+        self.set_computed(ordinal, Some(Computed::Generated(expression.to_owned())))?;
+        self.reshard_without(ordinal)?;
         if self.def.shard_key.contains(&(ordinal as u32)) || self.def.ttl().is_some_and(|ttl| ttl.column as usize == ordinal) {
             let name = &self.def.columns[ordinal].name;
             return Err(Error::Invalid(format!("column '{name}' cannot be generated: the SHARD KEY or the TTL uses it")));
         }
-        self.drop_auto_increment(ordinal)?;
-        self.set_computed(ordinal, Some(Computed::Generated(expression.to_owned())))?;
         self.regenerates = true;
         (self.columns[ordinal].computed, self.rebuilds) = (true, true);
         self.check_references()
