@@ -12,11 +12,12 @@ use super::condition::Kind;
 use super::layout::{self, Reader};
 use super::{dictionary, entries, estimate};
 use crate::Result;
+use crate::cache::Charged;
 
 /// A column of one value.
 #[derive(Debug)]
 pub(super) struct Constant {
-    entries: ArrayRef,
+    entries: Charged<ArrayRef>,
 }
 
 /// Writes the payload; `row` is one that has the value.
@@ -29,7 +30,11 @@ impl Constant {
     /// Reads and checks the payload.
     pub(super) fn open(reader: &mut Reader, ty: &DataType) -> std::result::Result<Self, String> {
         let (entries, _) = entries::open(reader, ty)?;
-        if entries.len() == 1 { Ok(Constant { entries }) } else { Err("expected exactly one value".into()) }
+        if entries.len() == 1 {
+            Ok(Constant { entries: Charged::array(entries) })
+        } else {
+            Err("expected exactly one value".into())
+        }
     }
 
     /// The value.

@@ -15,6 +15,7 @@ use super::layout::Reader;
 use super::residual::{ResidualCondition, Residuals};
 use super::span::spans;
 use super::width::{PACKED, WORDS};
+use crate::cache::Charged;
 
 /// Powers of ten that a double holds exactly and that are tried.
 const EXPONENTS: u8 = 15;
@@ -85,7 +86,7 @@ pub(super) struct ScaledFloat {
     exponent: u8,
     power: f64,
     rows: Vec<u32>,
-    values: Vec<u64>,
+    values: Charged<Vec<u64>>,
     pub(super) integers: BitPacked,
 }
 
@@ -102,6 +103,7 @@ impl ScaledFloat {
             return Err("exceptions are out of order".into());
         }
         let integers = BitPacked::open(reader, rows)?;
+        let values = Charged::new(values, count * (size_of::<u32>() + size_of::<u64>()));
         Ok(ScaledFloat { exponent, power: 10f64.powi(exponent.into()), rows: exceptions, values, integers })
     }
 

@@ -20,13 +20,14 @@ use super::values::Keys;
 use super::width::{PACKED, WORDS};
 use super::{Encoded, estimate};
 use crate::Result;
+use crate::cache::Charged;
 
 /// A run-length column.
 #[derive(Debug)]
 pub(super) struct RunLength {
-    entries: ArrayRef,
+    entries: Charged<ArrayRef>,
     how: String,
-    runs: Runs,
+    runs: Charged<Runs>,
 }
 
 /// The boundaries of the runs, in the smaller form.
@@ -114,7 +115,11 @@ impl RunLength {
         if !ends.is_sorted_by(|a, b| a < b) || ends.last().map_or(0, |&end| end as usize) != rows {
             return Err("runs do not cover the rows".into());
         }
-        Ok(RunLength { entries, how, runs: RunStarts::new(&ends).map_or(Runs::Long(ends), Runs::Short) })
+        // The short form takes 12 bytes for 64 rows.
+        let bytes = (size_of::<u32>() * ends.len()).min(3 * rows / 16);
+        ends.shrink_to_fit();
+        let runs = Charged::new(RunStarts::new(&ends).map_or(Runs::Long(ends), Runs::Short), bytes);
+        Ok(RunLength { entries: Charged::array(entries), how, runs })
     }
 
     /// Its parameters, for EXPLAIN and `stoa inspect`.
@@ -129,7 +134,7 @@ impl RunLength {
 
     /// The run that a row is in.
     pub(super) fn run_of(&self, row: usize) -> usize {
-        match &self.runs {
+        match &*self.runs {
             Runs::Short(starts) => starts.run_of(row),
             Runs::Long(ends) => ends.partition_point(|end| *end as usize <= row),
         }
@@ -151,7 +156,7 @@ impl RunLength {
 
     /// The rows of a selection that starts at a word, if expanding runs by its mask is faster than a lookup per row.
     pub(super) fn masked<'a>(&'a self, first_row: usize, selection: &'a Selection) -> Option<MaskedRows<'a>> {
-        let (Runs::Short(starts), mask) = (&self.runs, selection.mask()) else { return None };
+        let (Runs::Short(starts), mask) = (&*self.runs, selection.mask()) else { return None };
         let is_dense = |words: usize| selection.rows().len() >= DENSE_WORD * words;
         let pays = is_dense(mask.len()) || is_dense(mask.len() / 16) && is_dense(mask.iter().filter(|word| **word != 0).count());
         pays.then_some(MaskedRows { starts, first_word: first_row / 64, mask })
@@ -159,7 +164,7 @@ impl RunLength {
 
     /// Keeps the rows that are in a run of the set. The mask starts at a block.
     pub(super) fn retain(&self, set: &EntrySet, first_row: usize, mask: &mut [u64]) {
-        match &self.runs {
+        match &*self.runs {
             Runs::Short(starts) => starts.retain(&set.bits, first_row / 64, mask),
             Runs::Long(ends) => {
                 let mut passing = [0; WORDS];

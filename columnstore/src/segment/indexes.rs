@@ -279,6 +279,7 @@ impl Segment {
 
     /// Runs a scan, and fails if it may have read damaged values: a stored result would outlive their repair.
     pub(crate) fn checked_scan<T>(&self, scan: impl FnOnce() -> Result<T>) -> Result<T> {
+        let _hold = self.hold();
         let (began, since) = (ticks(), failed());
         self.stored.begin_scan(began);
         let result = scan();

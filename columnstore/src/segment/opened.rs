@@ -19,9 +19,14 @@ use crate::cache::{Cached, Group};
 use crate::disk::{Disk, FileBytes, FileStamp};
 use crate::error::corrupt;
 
-/// Estimates of the heap memory of an open column and of each block's directory entries. Decoded values are charged separately.
-const COLUMN_BYTES: usize = 2 << 10;
-const BLOCK_BYTES: usize = 24;
+/// Estimates the heap memory of an open column: its block directories and NULL bitmap. Decoded values are charged separately.
+fn open_bytes(footer: &ColumnFooter) -> usize {
+    const COLUMN_BYTES: usize = 2 << 10;
+    const BLOCK_BYTES: usize = 24;
+    let rows = footer.zone.rows as usize;
+    let nulls = if (1..footer.zone.rows).contains(&footer.zone.nulls) { rows / 8 } else { 0 };
+    COLUMN_BYTES + BLOCK_BYTES * (rows / crate::BLOCK_ROWS) + nulls
+}
 
 /// Monotonic time in nanoseconds, never 0.
 pub(crate) fn ticks() -> u64 {
@@ -77,7 +82,7 @@ impl ColumnSlot {
         if let Some(ty) = &self.wide {
             Arc::get_mut(&mut column.encoded).ok_or("it cannot be widened")?.widen_to(ty);
         }
-        Ok(self.column.insert(column, COLUMN_BYTES + BLOCK_BYTES * (footer.zone.rows as usize / crate::BLOCK_ROWS), group))
+        Ok(self.column.insert(column, open_bytes(footer), group))
     }
 
     fn is_used(&self) -> bool {

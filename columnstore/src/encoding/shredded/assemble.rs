@@ -10,6 +10,7 @@ use memchr::memmem::Finder;
 use super::presence::RowSpan;
 use super::schema::{MARKER_LIMIT, OpenChild, SCHEMA_CHILD, Schema, TEMPLATE_CHILD, expect, read_marker};
 use super::slot::{JsonSlot, PADDING, Printed, Strings};
+use crate::cache::Charged;
 use crate::encoding::EncodedColumn;
 use crate::encoding::values::damaged;
 use crate::{BLOCK_ROWS, Datum, Result};
@@ -25,7 +26,7 @@ pub struct JsonDocuments {
     /// A quoted key of the path that only templates contain. Documents without it read as `{}`.
     needle: Option<Box<Finder<'static>>>,
     /// The document for each entry of the templates' dictionary, if all slots are pruned.
-    entries: OnceLock<ArrayRef>,
+    entries: OnceLock<Charged<ArrayRef>>,
 }
 
 /// The state of a slot while a block is spliced.
@@ -131,7 +132,7 @@ impl JsonDocuments {
             Some(entries) => entries,
             None => {
                 let entries = self.assemble(coded.values(), RowSpan { first: 0, rows: coded.values().len(), selection: None })?;
-                self.entries.get_or_init(|| entries)
+                self.entries.get_or_init(|| Charged::array(entries))
             }
         };
         Ok(Arc::new(coded.with_values(Arc::clone(entries))))

@@ -10,6 +10,7 @@ use stoa_kernels::{elementwise, mask};
 use super::presence::{Presence, RowSpan};
 use super::scalars::{self, NULL, QUOTED};
 use super::schema::{self, JsonType, OpenChild, SlotDef, expect};
+use crate::cache::Charged;
 use crate::encoding::EncodedColumn;
 use crate::encoding::condition::Kind;
 use crate::encoding::text::Slices;
@@ -196,9 +197,9 @@ pub struct JsonSlot {
     /// The bounds of integers that are few enough to print once each.
     range: Option<(i64, i64)>,
     /// The JSON text of each possible value.
-    entries: OnceLock<ArrayRef>,
+    entries: OnceLock<Charged<ArrayRef>>,
     /// The same for a dictionary of strings, in the form that is spliced into templates.
-    printed_entries: OnceLock<Printed>,
+    printed_entries: OnceLock<Charged<Printed>>,
 }
 
 impl JsonSlot {
@@ -303,7 +304,7 @@ impl JsonSlot {
         let mut printed = Printed::default();
         Spelling { as_json: true, usual: self.format, formats: None, exceptions: None }.print(self.ty, &values, &mut printed);
         let entries = printed.finish(None)?;
-        Ok(self.entries.get_or_init(|| entries))
+        Ok(self.entries.get_or_init(|| Charged::array(entries)))
     }
 
     fn spelling(&self, span: RowSpan<'_>, as_json: bool) -> Result<Spelling> {
@@ -333,7 +334,8 @@ impl JsonSlot {
                 let mut entries = Printed::default();
                 spelling.print(self.ty, coded.values(), &mut entries);
                 entries.bytes.extend([0; PADDING]);
-                entries
+                let bytes = entries.bytes.capacity() + size_of_val(entries.places.as_slice());
+                Charged::new(entries, bytes)
             });
             let codes = coded.keys().values();
             match coded.nulls() {
