@@ -152,6 +152,7 @@ fn few_rows_are_read_and_explain_names_the_index() {
         for (query, index) in [
             ("s FROM keyed WHERE a BETWEEN 5 AND 9", "a (a)"),
             ("a FROM keyed WHERE s LIKE 'ab1%'", "s (s)"),
+            ("a FROM keyed WHERE s LIKE 'ab1_%'", "s (s)"),
             ("a FROM keyed WHERE ci LIKE 'É123%'", "ci (ci)"),
             ("a FROM keyed WHERE bin LIKE 'A123%'", "bin (bin)"),
             ("s FROM keyed WHERE g = 5 AND a > 2700", "ga (g, a)"),

@@ -60,7 +60,12 @@ impl CollatedFilter {
     pub fn key_range(collation: Collation, pattern: &TextFilter) -> Option<Predicate> {
         let TextFilter { test: TextTest::Like(patterns), negated: false } = pattern else { return None };
         let [pattern] = &patterns[..] else { return None };
-        let prefix = pattern.literals().next().filter(|_| !pattern.ignores_case)?;
+        CollatedFilter::prefix_range(collation, pattern.literals().next().filter(|_| !pattern.ignores_case)?)
+    }
+
+    /// The same for the strings whose folded forms have a prefix.
+    #[must_use]
+    pub fn prefix_range(collation: Collation, prefix: &[u8]) -> Option<Predicate> {
         let low = collation.key_prefix(std::str::from_utf8(prefix).ok()?).into_bytes();
         let mut high = low.clone();
         // UTF-8 has no byte 255.

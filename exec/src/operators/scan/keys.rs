@@ -5,7 +5,7 @@
 use std::borrow::Cow;
 use std::sync::{Arc, OnceLock};
 
-use stoa_columnstore::internal::KeyRanges;
+use stoa_columnstore::internal::{CollatedFilter, KeyRanges};
 use stoa_columnstore::{Datum, Predicate, value_hash};
 use stoa_kernels::hash::combine;
 use stoa_plan::types::KeyColumn;
@@ -13,7 +13,7 @@ use stoa_plan::{BinaryOp, Collation, Expr, Scan, ScanColumn};
 
 use super::only_column;
 use crate::Settings;
-use crate::expression::{Parameters, key_predicate, native_predicate};
+use crate::expression::{Parameters, key_predicate, native_predicate, text_filter};
 
 /// The most combinations of several value lists in a composite key.
 const MOST_COMBINATIONS: usize = 16 * 1024;
@@ -30,9 +30,27 @@ struct Term {
 }
 
 impl Term {
-    fn applies_to(&self, column: KeyColumn) -> bool {
-        self.column == column
-            || self.column.ordinal == column.ordinal && matches!(self.predicate, Predicate::IsNull | Predicate::IsNotNull)
+    /// The values that it allows in a column of an index.
+    fn values(&self, column: KeyColumn) -> Option<Cow<'_, KeyRanges>> {
+        if self.column.ordinal != column.ordinal {
+            return None;
+        }
+        if self.column == column || matches!(self.predicate, Predicate::IsNull | Predicate::IsNotNull) {
+            return self.ranges.get_or_init(|| KeyRanges::of(&self.predicate)).as_ref().map(Cow::Borrowed);
+        }
+        // LIKE compares bytes under such a collation, although its keys ignore trailing spaces.
+        let collation = column.collation.filter(|own| !own.ignores_case() && !own.ignores_accents())?;
+        KeyRanges::of(&CollatedFilter::prefix_range(collation, self.prefix()?)?).map(Cow::Owned)
+    }
+
+    /// The prefix, if it is the range of all strings that have one.
+    fn prefix(&self) -> Option<&[u8]> {
+        let Predicate::Range { low: Some((Datum::Bytes(low), _)), high: Some((Datum::Bytes(high), false)) } = &self.predicate
+        else {
+            return None;
+        };
+        let (last, head) = low.split_last()?;
+        (self.column.collation.is_none() && high.split_last() == Some((&last.checked_add(1)?, head))).then_some(&low[..])
     }
 }
 
@@ -78,9 +96,7 @@ impl Conjunction {
 
     /// The values that a column can have under this and another conjunction; `None` if it can have any.
     fn values<'a>(&'a self, other: &'a Conjunction, column: KeyColumn) -> Option<Cow<'a, KeyRanges>> {
-        let terms = self.0.iter().chain(&other.0).filter(|term| term.applies_to(column));
-        let sets = terms.filter_map(|term| term.ranges.get_or_init(|| KeyRanges::of(&term.predicate)).as_ref());
-        sets.map(Cow::Borrowed).reduce(|a, b| Cow::Owned(a.intersection(&b)))
+        self.0.iter().chain(&other.0).filter_map(|term| term.values(column)).reduce(|a, b| Cow::Owned(a.intersection(&b)))
     }
 
     /// The same for a key: lists of values for its first columns, and ranges for the next.
@@ -147,9 +163,12 @@ impl Recognizer<'_> {
     /// Adds an expression to a conjunction, if it is a condition on one column.
     fn add_term(&self, expr: &Expr, to: &mut Conjunction) -> Option<()> {
         let column = only_column(self.scan, expr)?;
+        let of_pattern = || CollatedFilter::key_range(Collation::BINARY, &text_filter(expr, self.parameters)?);
         match key_predicate(expr, column, self.parameters, self.settings) {
             Some((collation, predicate)) => to.add(column, Some(collation), predicate),
-            None => to.add(column, None, native_predicate(expr, column, self.parameters, self.settings).ok()??),
+            None => {
+                to.add(column, None, native_predicate(expr, column, self.parameters, self.settings).ok()?.or_else(of_pattern)?);
+            }
         }
         Some(())
     }
