@@ -115,3 +115,16 @@ fn damaged_cascades_do_not_panic() {
         }
     }
 }
+
+#[test]
+fn the_documented_layout_is_read() {
+    // A length, and a zstd frame of one raw block.
+    let plane = |bytes: [u8; 3]| [&[12u8, 0, 0, 0, 0x28, 0xB5, 0x2F, 0xFD, 0x20, 3, 25, 0, 0][..], &bytes[..]].concat();
+    for (transform, expected) in [(0u8, [356, 103, 104]), (1, [228, 226, 228])] {
+        let mut blob = 100u64.to_le_bytes().to_vec();
+        blob.extend([128 + 9, transform, 32, 0, 0, 0]);
+        blob.extend([[0, 3, 4], [1, 0, 0]].into_iter().flat_map(plane));
+        let blocks = PackedBlocks::open(&mut Reader::new(Buffer::from_vec(blob)), 3).unwrap();
+        assert_eq!(blocks.read::<u64>(0, 3, None, Affine::IDENTITY), expected);
+    }
+}

@@ -93,7 +93,7 @@ impl PackedBlocks {
 
     /// Loads the blocks of a non-empty range of values.
     pub(super) fn load(&self, source: &Section, values: Range<usize>) -> Result<(), String> {
-        let start = |block: usize| self.directory.blocks().get(block).map_or(self.bytes(), |block| block.start());
+        let start = |block: usize| self.directory.blocks().get(block).map_or(self.bytes(), Block::start);
         match &self.data {
             Data::InPlace(data) => source.load(&data[start(values.start / PACKED)..start(values.end.div_ceil(PACKED))]),
             Data::Cascaded(chunks) => chunks.load(self.frames(), values),

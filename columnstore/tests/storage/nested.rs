@@ -232,3 +232,20 @@ fn new_encodings_wait_for_older_nodes() {
         assert_eq!(version(folder.path()), expected);
     }
 }
+
+#[test]
+fn cascades_wait_for_older_nodes() {
+    let values: ArrayRef = Arc::new(StringViewArray::from_iter_values((0..40_000).map(|row| format!("city {}", row / 900))));
+    let [before, after] = [(true, "3\n"), (false, "5\n")].map(|(is_mixed, expected)| {
+        let (folder, clock) = (tempfile::tempdir().unwrap(), Arc::new(Clock::steady()));
+        clock.set_version_4_peers(is_mixed);
+        let options = Options { clock: Some(clock), default_partitions: 1, ..options(values.len()) };
+        let database = Database::open(folder.path(), options).unwrap();
+        let rows = load(&database, column("value", Arrow::Utf8View), &values);
+        let table = database.table("t").unwrap();
+        assert_eq!(read_sorted(&table).unwrap(), rows);
+        assert_eq!(version(folder.path()), expected);
+        std::fs::metadata(table.scanned(0).unwrap()[0].segment.path()).unwrap().len()
+    });
+    assert!(after * 2 < before, "{after} of {before} bytes");
+}
