@@ -110,3 +110,12 @@ fn scans_use_the_collation() {
     assert!(!pair.notes("SELECT sum(i) FROM t WHERE note LIKE '%ask77%'", "by decoded values"));
     assert!(!pair.notes("SELECT max(note) FROM t", "read note"));
 }
+
+#[test]
+fn prefixes_use_indexes() {
+    for collation in ["utf8mb4_bin", "utf8mb4_0900_ai_ci"] {
+        let (pair, sql) = (load(collation, ALPHABETS[1]), "SELECT i FROM t WHERE note LIKE 'as77K k1%'");
+        assert!(pair.compare("CREATE INDEX notes ON t (note)") && pair.compare(sql));
+        assert!(pair.notes(sql, "notes (note)"), "{collation}");
+    }
+}

@@ -149,6 +149,9 @@ fn look_at_column(segment: &Segment, ordinal: usize) -> Result<()> {
     if !same(&stated.min, &found.min) || !same(&stated.max, &found.max) {
         return wrong("the zone map");
     }
+    if !segment.has_keys_of(ordinal, &values)? {
+        return wrong("the summary of the collation keys");
+    }
     if let Some(index) = column.bitmap_index() {
         index.check(&values)?;
     }

@@ -9,7 +9,7 @@ use super::zone::{Zone, encode_blocks};
 use crate::BLOCK_ROWS;
 
 /// The part that is in the footer.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct CollatedSummary {
     pub(crate) collation: Collation,
     pub(crate) zone: Zone,

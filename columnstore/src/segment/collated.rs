@@ -129,6 +129,14 @@ impl Segment {
         })
     }
 
+    /// Whether the summary and the zone maps of a column's keys, if it has any, are those of its values.
+    pub(crate) fn has_keys_of(&self, ordinal: usize, values: &ArrayRef) -> Result<bool> {
+        let footer = self.footer(ordinal)?;
+        let Some((stated, strings)) = footer.collated.as_deref().zip(values.as_string_view_opt()) else { return Ok(true) };
+        let (found, blob) = CollatedSummary::of(strings, stated.collation);
+        Ok(found == *stated && (blob.is_empty() || crate::checksum::checksum(&blob) == footer.key_zones.checksum))
+    }
+
     fn collated_summary(&self, ordinal: usize, collation: Collation) -> Result<Option<&CollatedSummary>> {
         Ok(self.footer(ordinal)?.collated.as_deref().filter(|summary| summary.collation == collation))
     }

@@ -13,7 +13,7 @@ impl Collation {
             Rules::Fold(fold) => folded.chars().for_each(|character| fold.write_expanded(character, &mut key)),
             Rules::Simple(Simple::CodePoint | Simple::General) => key.push_str(folded),
             Rules::Simple(simple) => {
-                simple.write_key(&folded[..folded.find(|c: char| c > 'ÿ').unwrap_or(folded.len())], &mut key)
+                simple.write_key(&folded[..folded.find(|c: char| c > 'ÿ').unwrap_or(folded.len())], &mut key);
             }
             Rules::Uca(version, _) => version.load().write_prefix(folded, &mut key),
         }
