@@ -66,7 +66,8 @@ impl Deferred {
 
     /// Counts a read of this many rows.
     pub(super) fn should_decode(&self, rows: usize) -> bool {
-        let cost = READ_COST + ROW_COST * rows;
+        // Compressed entries decode by block.
+        let cost = READ_COST + rows * if self.entries.encoding() == Encoding::Zstd { PACKED } else { ROW_COST };
         self.spent.fetch_add(cost, Ordering::Relaxed) + cost > self.entries.rows()
     }
 

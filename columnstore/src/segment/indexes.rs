@@ -25,6 +25,7 @@ use crate::cache::{Cached, Charged};
 use crate::definition::collation::comparison_key;
 use crate::definition::indexes::{ordered_column, table_indexes};
 use crate::disk::Disk;
+use crate::disk::FileBytes;
 use crate::disk::mapped::failed;
 use crate::error::{corrupt, io_error};
 use crate::index::key_index::spread;
@@ -68,7 +69,11 @@ impl StoredSegment {
     }
 
     fn map_index(&self, owner: u64) -> Option<SegmentIndex> {
-        SegmentIndex::open(owner, self.index_home()?.disk.map(&self.index_path(owner)).ok()?.bytes).ok()
+        self.map_index_with(owner, FileBytes::expect_lookups)
+    }
+
+    fn map_index_with(&self, owner: u64, advise: fn(&FileBytes)) -> Option<SegmentIndex> {
+        SegmentIndex::open(owner, self.index_home()?.disk.map(&self.index_path(owner)).inspect(advise).ok()?.bytes).ok()
     }
 
     /// Runs `probe` on an index; `None` if that is missing or turns out to be damaged.
@@ -364,8 +369,9 @@ impl Segment {
     /// Verifies the index files and rebuilds the damaged ones. Returns what was wrong.
     pub(crate) fn check_indexes(&self) -> Vec<String> {
         let stored = &self.stored;
-        let is_damaged =
-            |owner: &u64| stored.has_index(*owner) && stored.map_index(*owner).is_none_or(|index| index.verify().is_err());
+        let is_damaged = |owner: &u64| {
+            stored.has_index(*owner) && stored.map_index_with(*owner, |_| ()).is_none_or(|index| index.verify().is_err())
+        };
         let damaged: Vec<u64> = self.index_files().into_keys().filter(is_damaged).collect();
         if !damaged.is_empty() {
             stored.remove_indexes(|owner| damaged.contains(&owner));

@@ -87,6 +87,12 @@ impl FileBytes {
         self.map.is_some()
     }
 
+    /// Turns read-ahead off, for a file in which a few scattered bytes are read at a time.
+    pub(crate) fn expect_lookups(&self) {
+        #[cfg(unix)]
+        let _ = self.map.as_ref().map(|own| own.map.advise(memmap2::Advice::Random));
+    }
+
     /// Starts reading a slice of these bytes, and nothing around it.
     pub(crate) fn prefetch(&self, slice: &[u8]) {
         /// Linux cuts a request to the read-ahead size of the device, which is this by default.
