@@ -12,8 +12,8 @@ use crate::tables::{options, read_sorted, wide_rows, wide_table};
 
 const ROWS: i64 = 1500;
 /// What this program writes: format 3 with the rules of columns and tables, former names, states, frequent values, TTL, indexes
-/// and the empty fields for child columns, declarations and pipelines.
-const WRITTEN: &str = "v3-pipelines";
+/// and the empty fields for child columns, declarations, pipelines and page checksums.
+const WRITTEN: &str = "v3-pages";
 
 pub fn golden(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/golden").join(name)
@@ -109,9 +109,20 @@ pub fn assert_written(root: &Path, name: &str) {
 
 #[test]
 fn golden_files_are_read() {
-    let later =
-        ["v2", "v3", "v3-rules", "v3-names", "v3-frequent", "v3-states", "v3-indexes", "v3-children", "v3-declarations", WRITTEN]
-            .map(|version| (version, ROWS as u64 + 36));
+    let later = [
+        "v2",
+        "v3",
+        "v3-rules",
+        "v3-names",
+        "v3-frequent",
+        "v3-states",
+        "v3-indexes",
+        "v3-children",
+        "v3-declarations",
+        "v3-pipelines",
+        WRITTEN,
+    ]
+    .map(|version| (version, ROWS as u64 + 36));
     for (version, rows) in [("v1", ROWS as u64)].into_iter().chain(later) {
         let folder = tempfile::tempdir().unwrap();
         copy(&golden(version), folder.path());

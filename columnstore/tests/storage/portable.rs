@@ -22,8 +22,8 @@ use crate::tables::{column, options, read_sorted};
 
 /// More than a block, and enough documents to be shredded.
 const ROWS: u64 = 1200;
-/// The current output of the writer. It differs from `v4-encodings` in choosing a dictionary for one JSON path.
-const DIRECTORY: &str = "v4-dictionaries";
+/// The current output of the writer. It differs from `v4-dictionaries` in its page checksums.
+const DIRECTORY: &str = "v4-pages";
 
 /// Independent of `rand`, whose sequences may change between versions.
 fn noise(row: u64) -> u64 {
@@ -198,6 +198,7 @@ fn segment_files_are_written_byte_for_byte() {
 #[test]
 fn segment_files_from_x86_are_read() {
     assert_read("v4-encodings");
+    assert_read("v4-dictionaries");
     assert_read(DIRECTORY);
 }
 
