@@ -18,8 +18,9 @@ use super::{EncodedColumn, Encoding};
 use crate::disk::paged::{PAGE_BYTES, Section};
 use crate::{Datum, Result};
 
-/// Smaller entries are decoded at once.
+/// Entries that are both smaller and fewer are decoded at once.
 const MIN_BYTES: usize = 2 * PAGE_BYTES;
+const MIN_ENTRIES: usize = 16 * PACKED;
 /// Reading a row costs about as much as decoding this many entries.
 const ROW_COST: usize = 4;
 /// The same for the setup of a read.
@@ -53,7 +54,7 @@ impl Deferred {
             return Ok(None);
         }
         let (inner, count, bytes) = reader.child_section()?;
-        if bytes.len() < MIN_BYTES || !(1..=rows).contains(&count) || !super::entries::may_be(inner) {
+        if (bytes.len() < MIN_BYTES && count < MIN_ENTRIES) || !(1..=rows).contains(&count) || !super::entries::may_be(inner) {
             return Ok(None);
         }
         let positions = match encoding {
