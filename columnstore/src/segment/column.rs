@@ -117,10 +117,11 @@ impl Column {
         children: &[&Column],
         repairs: Repairs<'_>,
     ) -> std::result::Result<Column, String> {
-        let data = file.section(footer.data, "its data", repairs)?;
+        let data = file.section(footer.data, footer.is_cascaded, "its data", repairs)?;
         let optional = |blob: Blob, what| (blob.length > 0).then(|| file.blob(blob, what)).transpose();
         let zones = optional(footer.block_zones, "its block zones")?;
-        let index = (footer.bitmap_index.length > 0).then(|| file.section(footer.bitmap_index, "its bitmap index", repairs));
+        let index =
+            (footer.bitmap_index.length > 0).then(|| file.section(footer.bitmap_index, false, "its bitmap index", repairs));
         let mut column = Column::from_blobs(footer, children, data, zones, index.transpose()?)?;
         if let Some(summary) = &footer.collated {
             let blocks = optional(footer.key_zones, "the block zones of its collation keys")?;

@@ -205,9 +205,15 @@ impl SegmentFile {
         self.paged(blob, what)?.load_all().ok_or_else(|| mismatch(what))
     }
 
-    /// A blob whose pages are verified on first use, if it has several.
-    pub(crate) fn section(&self, blob: Blob, what: &str, repairs: Repairs<'_>) -> std::result::Result<Section, String> {
-        match repairs.filter(|_| blob.length > PAGE_BYTES as u64) {
+    /// A blob whose pages are verified on first use, if it has several. A cascaded blob is lazy at any size, because it expands.
+    pub(crate) fn section(
+        &self,
+        blob: Blob,
+        is_cascaded: bool,
+        what: &str,
+        repairs: Repairs<'_>,
+    ) -> std::result::Result<Section, String> {
+        match repairs.filter(|_| is_cascaded || blob.length > PAGE_BYTES as u64) {
             Some(repair) => Ok(Section::lazy(self.paged(blob, what)?, repair(blob))),
             None => self.blob(blob, what).map(Section::from),
         }
