@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use roaring::RoaringBitmap;
 use stoa_columnstore::Segment;
+use stoa_columnstore::internal::ColumnCache;
 use stoa_plan::{ROW_ADDRESS, Scan};
 
 use super::first_rows::{FirstRows, IndexOrder};
@@ -28,6 +29,8 @@ const ROWS_PER_WASTED_STEP: usize = 1024;
 const FEW_STEPS: usize = 512;
 /// The steps that it takes to enter a segment.
 const SEGMENT_STEPS: usize = 16;
+/// A walk pins the key columns of its segments. Those of more than this many must fit the cache.
+const FEW_SEGMENTS: usize = 32;
 /// What a step counts against [`Effort::rows`].
 const STEP_COST: usize = 4;
 /// The most rows that are filtered together.
@@ -116,6 +119,9 @@ impl Walk<'_> {
         for (at, source) in segments.iter().enumerate() {
             let segment = &*source.scanned.segment;
             self.cancel.check().ok()?;
+            if at >= FEW_SEGMENTS && !segment.is_in_memory() && ColumnCache::excess() > 0 {
+                return None;
+            }
             if segment.is_in_memory() || may_match(predicates, segment).ok()? {
                 merge.add(at, &source.scanned, &|ordinal| self.may_open(segment, ordinal))?;
             }
