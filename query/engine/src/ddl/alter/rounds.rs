@@ -7,7 +7,9 @@
 use std::cell::Cell;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
+use arrow::array::RecordBatch;
 use stoa_columnstore::{RowSet, TableDef, TableState};
 use stoa_exec::Progress;
 use stoa_plan::Query;
@@ -58,6 +60,8 @@ pub(super) struct Delta {
     ranges: Vec<RangeInclusive<u64>>,
     /// The rows that earlier rounds added.
     pub earlier: u64,
+    /// The job takes every row. That is its progress, since the scan runs ahead of it.
+    takes_rows: bool,
 }
 
 impl Round<'_> {
@@ -65,15 +69,21 @@ impl Round<'_> {
     pub fn read(&self, plan: &Query, take: &mut Take<'_>) -> Result<()> {
         let Scan { writes, table, cancel } = *self.scan;
         let Some(delta) = self.delta else { return streamed::each(|sink| writes.run_committed(plan, cancel, sink), take)? };
-        let (morsels, earlier, added) = (Progress::default(), delta.earlier, delta.added);
-        let followed = morsels.clone();
+        let Delta { earlier, added, takes_rows, .. } = *delta;
+        let (morsels, taken) = (Progress::default(), Arc::new(AtomicU64::new(0)));
+        let (scanned, rows) = (morsels.clone(), taken.clone());
         writes.cx().progress().follow(Arc::new(move || {
-            let (done, total) = followed.now();
-            (earlier + (added.saturating_mul(done) / total.max(1)).min(added), earlier + added)
+            let (done, total) = scanned.now();
+            let done = if takes_rows { rows.load(Ordering::Relaxed) } else { added.saturating_mul(done) / total.max(1) };
+            (earlier + done.min(added), earlier + added)
         }));
+        let mut count = |batch: RecordBatch| {
+            taken.fetch_add(batch.num_rows() as u64, Ordering::Relaxed);
+            take(batch)
+        };
         delta.ranges.chunks(SCAN_RANGES).try_for_each(|ranges| {
             let plan = addresses::within(plan, table, ranges);
-            streamed::each(|sink| delta.snapshot.stream(&plan, cancel, &morsels, sink), take)?
+            streamed::each(|sink| delta.snapshot.stream(&plan, cancel, &morsels, sink), &mut count)?
         })
     }
 }
@@ -156,8 +166,9 @@ impl Rounds<'_> {
             return Ok(Some(changes));
         }
         let kept = self.seen.without(&removed);
-        let (ranges, added) = (added.ranges_between(&kept), added.len());
-        let delta = Delta { snapshot, removed, is_removal_done: Cell::new(false), added, ranges, earlier: self.added };
+        let (ranges, added, takes_rows) = (added.ranges_between(&kept), added.len(), self.job.staged().is_some());
+        let delta =
+            Delta { snapshot, removed, is_removal_done: Cell::new(false), added, ranges, earlier: self.added, takes_rows };
         match self.job.apply(&Round { scan, delta: Some(&delta) }) {
             _ if delta.snapshot.address_epoch() != self.epoch => Ok(None),
             Ok(()) => {
