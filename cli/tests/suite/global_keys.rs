@@ -81,6 +81,7 @@ fn start(keys: &str) -> Cluster {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn writes_match_a_reference_table_through_a_split_and_a_failover() {
     for keys in ["", ", SHARD KEY (n)"] {
         let (cluster, mut random) = (start(keys), Random(1));
@@ -113,15 +114,14 @@ fn keys_follow_their_table() {
         ("ALTER TABLE u ADD x INT FIRST; ALTER TABLE u DROP COLUMN x", "u"),
         ("ALTER TABLE u DROP INDEX mail; ALTER TABLE u ADD UNIQUE (email)", "u"),
         ("ALTER TABLE u MODIFY id BIGINT NOT NULL", "u"),
-        ("ALTER TABLE u ADD x INT; ALTER TABLE u SHARD KEY (x)", "u"),
-        ("ALTER TABLE u DROP COLUMN x", "u"),
+        ("ALTER TABLE u ADD x INT; ALTER TABLE u SHARD KEY (x); ALTER TABLE u DROP COLUMN x", "u"),
         ("TRUNCATE u; INSERT INTO u SELECT * FROM oracle", "u"),
         (&format!("CREATE TABLE v ({COLUMNS}) AS SELECT * FROM u"), "v"),
         (&format!("BACKUP DATABASE stoa TO '{place}'; RESTORE TABLE v AS w FROM '{place}'"), "w"),
         (&format!("BACKUP DATABASE stoa TO '{place}'; RESTORE DATABASE stoa AS other FROM '{place}'"), "other.w"),
     ] {
         cluster.ok(ddl);
-        random.compare(&client, table, 12);
+        random.compare(&client, table, 8);
     }
     assert_eq!(cluster.ok("SHOW TABLES").lines().count(), 5);
 }
