@@ -22,8 +22,8 @@ use crate::tables::{column, options, read_sorted};
 
 /// More than a block, and enough documents to be shredded.
 const ROWS: u64 = 1200;
-/// The current output of the writer. It differs from `v4-dictionaries` in its page checksums.
-const DIRECTORY: &str = "v4-pages";
+/// The current output of the writer. It differs from `v4-dictionaries` in its page checksums and cascades.
+const DIRECTORY: &str = "v5-pages";
 
 /// Independent of `rand`, whose sequences may change between versions.
 fn noise(row: u64) -> u64 {
