@@ -61,6 +61,8 @@ fn rebuilds_keep_every_acknowledged_write() {
         ];
         alongside(session, &round.repeat(4), &[&write, &read]);
         assert_eq!(ok(session, "SELECT count(*) - 1, sum(n) FROM t"), [format!("{0},{0}", written.into_inner())]);
+        // The replaced tables keep their key tables while they are in the recycle bin.
+        (0..4).for_each(|_| drop(run(session, "PURGE TABLE t")));
         assert_eq!(table_names(session), ["t"]);
     });
 }
