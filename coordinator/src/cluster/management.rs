@@ -246,8 +246,9 @@ impl ClusterStore for Cluster {
     }
 
     fn send_definitions(&self) {
-        for def in self.tables() {
-            if let Err(error) = self.send_definition(&def) {
+        let Ok(database) = self.view() else { return };
+        for def in database.tables.values().filter(|def| !def.is_dropped()) {
+            if let Err(error) = self.send_definition(def) {
                 tracing::debug!(table = def.name, %error, "could not send a table definition to a leaf");
             }
         }

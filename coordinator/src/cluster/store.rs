@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use stoa_admin::{AdminCommand, ResourcePools, UserCommand};
 use stoa_catalog::{Command, Definition, Privilege, Scope};
-use stoa_columnstore::{AlterTable, MergeStatus, SchemaChange, StorageRequest, Table, TableDef, TableState, encode_definition};
+use stoa_columnstore::{
+    AlterTable, MergeStatus, SchemaChange, StorageRequest, Table, TableDef, TableKind, TableState, encode_definition,
+};
 use stoa_engine::internal::{Account, PlanTarget};
 use stoa_engine::{
     ClusterStore, DdlLocks, FileTables, Granted, History, NodeRows, OneTable, Outcome, PlanBasis, Plans, RecycleBin, Result,
@@ -100,9 +102,8 @@ impl Store for Cluster {
     }
 
     fn tables(&self) -> Vec<Arc<TableDef>> {
-        self.view()
-            .map(|database| database.tables.values().filter(|def| !def.is_dropped()).cloned().collect())
-            .unwrap_or_default()
+        let is_visible = |def: &&Arc<TableDef>| !def.is_dropped() && def.kind() != TableKind::GlobalKey;
+        self.view().map(|database| database.tables.values().filter(is_visible).cloned().collect()).unwrap_or_default()
     }
 
     fn pipeline_tables(&self) -> Vec<Arc<TableDef>> {
