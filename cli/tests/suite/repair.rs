@@ -105,7 +105,7 @@ fn a_load_whose_new_file_is_damaged_fails_or_is_repaired() {
     let (cluster, master, _) = start("0");
     cluster.ok(&format!("CREATE {CREATE}; INSERT INTO t VALUES (1, 2)"));
     let (before, client) = (cluster.ok(SUMS), cluster.client());
-    let values: ArrayRef = Arc::new(Int64Array::from_iter_values((0..140_000).map(|n| n * n % 99_991)));
+    let values: ArrayRef = Arc::new(Int64Array::from_iter_values((0..140_000).map(|n| n * n * n % 99_991)));
     let mut load = client.load("t").unwrap();
     load.push(&RecordBatch::try_from_iter([("id", values.clone()), ("v", values)]).unwrap()).unwrap();
     let written = || File::all(&cluster, master).into_iter().find(|file| file.1.len() > 100_000);
@@ -113,7 +113,7 @@ fn a_load_whose_new_file_is_damaged_fails_or_is_repaired() {
     written().unwrap().flip();
     // A file is staged as soon as it is written, so the replica may have a healthy copy already.
     if load.finish().is_ok() {
-        let sum: i64 = (0..140_000).map(|n| n * n % 99_991).sum();
+        let sum: i64 = (0..140_000).map(|n| n * n * n % 99_991).sum();
         assert!(cluster.ok(SUMS).ends_with(&format!("140001,{},{}\n", sum + 1, sum + 2)));
     } else {
         assert_eq!(cluster.ok(SUMS), before);
