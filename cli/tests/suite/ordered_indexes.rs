@@ -161,7 +161,7 @@ fn few_rows_are_read_and_explain_names_the_index() {
             ("s FROM keyed WHERE g IN (1, 2) ORDER BY a LIMIT 5", "ga (g, a) in ascending order"),
             ("s FROM keyed WHERE (g, a) < (9, 0) ORDER BY g DESC, a DESC NULLS LAST LIMIT 5", "ga (g, a) in descending order"),
             ("min(a), max(ci) FROM keyed WHERE id % 7 = 0", "ci (ci) in descending order"),
-            ("s FROM keyed WHERE price IN (SELECT price FROM plain WHERE id IN (4, 99))", "price (price) by join keys"),
+            ("s FROM keyed WHERE a IN (SELECT a FROM plain WHERE id IN (4, 99))", "a (a) by join keys"),
         ] {
             let [plan, profile] = ["", "ANALYZE"].map(|how| ok(session, &format!("EXPLAIN {how} SELECT {query}")).concat());
             assert!(plan.contains(&format!("index: {index}")), "{plan}");
