@@ -43,7 +43,7 @@ TABLES = {
 }
 
 
-def unpack(packages, work):
+def unpack(packages: pathlib.Path, work: pathlib.Path) -> None:
     """Writes the sources that DuckDB cannot read in place."""
     if (work / "cities.jsonl").exists():
         return
@@ -52,7 +52,7 @@ def unpack(packages, work):
     (work / "cities.jsonl").write_text("".join(json.dumps(city) + "\n" for city in cities.values()))
 
 
-def stored(stoa, file, work):
+def stored(stoa: str, file: pathlib.Path, work: pathlib.Path) -> tuple[int, str]:
     """Loads a file. Returns the bytes of its segments, and the output of `stoa inspect`."""
     data = pathlib.Path(tempfile.mkdtemp(dir=work))
     copy = work / "copy.parquet"
@@ -67,8 +67,9 @@ def stored(stoa, file, work):
     return size, inspected
 
 
-def print_columns(file, inspected):
-    sizes, encodings = collections.Counter(), {}
+def print_columns(file: pathlib.Path, inspected: str) -> None:
+    sizes: collections.Counter[str] = collections.Counter()
+    encodings: dict[str, str] = {}
     for line in inspected.splitlines():
         cells = [cell.strip("│ ") for cell in line.split("┆")]
         if len(cells) > 3 and cells[3].isdigit():
@@ -79,7 +80,7 @@ def print_columns(file, inspected):
         print(f"  {name:<16}{size:>10}{parquet[name]:>10}{size / parquet[name]:>8.2f}  {encodings[name]}")
 
 
-def main():
+def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--packages", type=pathlib.Path, required=True)
     parser.add_argument("--work", type=pathlib.Path, required=True)
