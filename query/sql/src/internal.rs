@@ -6,7 +6,6 @@ pub use crate::bind::{BoundMerge, StepKind, bind_export, bind_merge_steps, bind_
 pub use crate::dialect::stored::{StoredRules, StoredSql};
 pub use crate::literals::LiteralRows;
 pub use crate::parameters::Parameters;
-pub use crate::statement::StorageKeys;
 pub use crate::types::cast_types;
 pub use crate::variables::{
     calls_session_function, capture_variables, session_functions, unknown_value, without_session_functions,

@@ -98,7 +98,7 @@ pub use statement::{
     Shown, Statement, Update,
 };
 pub use statement::{AlterTtl, Declare, MaterializedViewStatement, TtlClause};
-pub use statement::{Locking, StoredProgram};
+pub use statement::{Locking, StorageKeys, StoredProgram};
 pub use stoa_admin::{backquote_identifier, quote_identifier};
 pub use stoa_functions::{Zone, array_of, cast_value, value_at};
 pub use token::reserved_words;

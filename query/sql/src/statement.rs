@@ -227,7 +227,6 @@ pub enum Statement {
         connection: bool,
     },
     /// `ALTER TABLE` with a SORT KEY or SHARD KEY clause.
-    #[doc(hidden)]
     AlterKeys(Alter, Box<StorageKeys>),
 }
 

@@ -169,6 +169,7 @@ impl Alter {
 
 /// The keys that ALTER TABLE replaces. An empty list removes a key.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[non_exhaustive]
 pub struct StorageKeys {
     /// `SORT KEY (column, ...)`.
     pub sort: Option<Vec<String>>,

@@ -19,8 +19,7 @@ use std::sync::Arc;
 use stoa_columnstore::{TableDef, TableState};
 use stoa_exec::CancelToken;
 use stoa_plan::names::{TableName, qualified};
-use stoa_sql::internal::StorageKeys;
-use stoa_sql::{Alter, AlterTable, AlterTtl};
+use stoa_sql::{Alter, AlterTable, AlterTtl, StorageKeys};
 
 use self::draft::Draft;
 use self::scan::Scan;

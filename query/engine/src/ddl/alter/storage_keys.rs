@@ -3,8 +3,7 @@
 use stoa_columnstore::TableDef;
 use stoa_error::internal::Part;
 use stoa_plan::DataType;
-use stoa_sql::AlterTable;
-use stoa_sql::internal::StorageKeys;
+use stoa_sql::{AlterTable, StorageKeys};
 
 use super::draft::Draft;
 use crate::ddl::distribution;
