@@ -238,14 +238,16 @@ impl Dispatcher {
             Statement::ShowMergeStatus { table } => describe::show_merge_status(self.queries(), table.as_deref()),
             Statement::Alter(alter) => done(alter::alter_table(self.writes(), alter, &Default::default(), cancel)?),
             Statement::AlterKeys(alter, keys) => done(alter::alter_table(self.writes(), alter, keys, cancel)?),
-            Statement::SetTimeZone { zone } => {
-                self.cx().variables.set_time_zone(zone).and_then(|()| done(format!("time zone is {zone}")))
-            }
+            Statement::SetTimeZone { zone } => done(self.set_time_zone(zone)?),
             Statement::Session(of_session) => return self.run_of_session(of_session, cancel, progress, out),
             Statement::Kill { id, connection } => done(self.kill(*id, *connection, cancel)?),
             Statement::LeaveOut { offline } => done(self.store().deployment().leave_out(*offline)?),
         };
         out.send(with_visible_names(outcome?))
+    }
+
+    fn set_time_zone(&self, zone: &str) -> Result<String> {
+        self.cx().variables.set_time_zone(zone).map(|()| format!("time zone is {zone}"))
     }
 
     fn kill(&self, id: u64, connection: bool, cancel: &CancelToken) -> Result<String> {
