@@ -37,7 +37,7 @@ fn on_masters(transaction: &ClusterTransaction, placed: impl Iterator<Item = (u3
     placed.filter(|(_, rows)| !rows.is_empty()).map(|(ordinal, rows)| Ok((transaction.master(ordinal)?, rows))).collect()
 }
 
-/// Deletes the entries of deleted rows. That needs no common snapshot: whoever has changed an entry has changed its row too.
+/// Deletes the entries of deleted rows. That needs no common snapshot, since one transaction changes both an entry and its row.
 pub(super) fn delete_entries(transaction: &mut ClusterTransaction, owner: &TableDef, deleted: &RecordBatch) -> Result<()> {
     let mut calls = Calls::new();
     for Routed { def, rows, parts } in entries(transaction, owner, deleted)? {
