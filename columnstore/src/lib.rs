@@ -50,11 +50,11 @@ pub mod internal {
     pub use crate::cache::{CacheStatistics, ColumnCache, Hold, QueryMemory};
     pub use crate::database::copy::resync::Resync;
     pub use crate::database::deadlock::{Deadlock, Resolution, deadlock_error};
-    pub use crate::database::is_aborted;
     pub use crate::database::pending_commit::PendingCommit;
     pub use crate::database::replication::small_records;
     pub use crate::database::reserve_of;
     pub use crate::database::staging::{discard_received, uses_file};
+    pub use crate::database::{Replaced, is_aborted};
     pub use crate::definition::alter::widen_column;
     pub use crate::definition::codec::{decode_proposed, encode_proposed};
     pub use crate::definition::conform::ColumnRules;
@@ -69,6 +69,7 @@ pub mod internal {
     pub use crate::segment::NewFile;
     pub use crate::segment::collated_filter::CollatedFilter;
     pub use crate::segment::index_reader::IndexReader;
+    pub use crate::table::address::segment_of_address;
     pub use crate::table::bounds::ColumnBounds;
     pub use crate::values::widening::widens;
 }

@@ -45,6 +45,8 @@ struct Rows {
   batch @2 :Data;                        # before version 3: the message of an Arrow IPC record batch of the table's columns, without schema
   body @3 :Data;                         # and its body
   rows @4 :Data;                         # the table's columns, as docs/development/format.md draws them; batch and body are empty then
+  bases @5 :List(UInt64);                # from version 5: the address of the row from which each row takes the columns that are not changed
+  changed @6 :List(UInt32);              # with bases: the ordinals of the only columns in rows, ascending
 }
 
 struct Segments {

@@ -144,6 +144,17 @@ struct SegmentEntry {
   footerChecksum @3 :UInt64; # as the file's trailer has it
   deleted @4 :Data;          # a Roaring bitmap of deleted rows; empty: none
   columns @5 :List(UInt32);  # numbers of the file's columns; empty: those of the table as it is defined here
+  bases @6 :List(BaseFile);  # of a patched segment, newest first. A column is in the first file that has it. Needs version 5
+  patchedAt @7 :UInt64;      # when the first of the values in those files was replaced, in seconds since 1970
+}
+
+# The file of another segment with the same rows, from which a patched segment reads columns.
+struct BaseFile {
+  id @0 :UInt64;
+  length @1 :UInt64;
+  footerChecksum @2 :UInt64;
+  columns @3 :List(UInt32);
+  isNew @4 :Bool;            # in the log: the record adds the file
 }
 
 struct View {

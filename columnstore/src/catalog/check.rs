@@ -79,9 +79,9 @@ impl CheckReport {
             for stored in table.partitions.iter().flat_map(|part| &part.segments) {
                 progress(self.segments, all);
                 self.segments += 1;
-                self.bytes += stored.segment.bytes_on_disk();
                 self.look_at_segment(table, stored);
             }
+            self.bytes += table.bytes_on_disk();
             self.rows += table.rows();
             self.look_at_keys(table, part, &catalog.files.root);
         }

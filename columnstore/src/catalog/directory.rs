@@ -7,6 +7,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::manifest::{MANIFEST, TEMPORARY};
+use super::segment_changes::{entries, retire};
+use super::updated_rows::pinned_segments;
 use super::{Catalog, Files};
 use crate::disk::Disk;
 use crate::disk::reserve::BALLAST;
@@ -71,7 +73,7 @@ impl Files {
         Ok(())
     }
 
-    /// Raises the directory to the version that the definitions in these changes need.
+    /// Raises the directory to the version that these changes need.
     pub(crate) fn upgrade_for(&self, changes: &[Change], fsync: bool) -> Result<()> {
         changes.iter().try_for_each(|change| match change {
             Change::CreateTable { def, .. } | Change::AlterTable { def, .. } if def.needs_version_5() => {
@@ -83,6 +85,8 @@ impl Files {
             Change::CreateTable { def, .. } | Change::AlterTable { def, .. } if def.uses_native_types() => {
                 self.upgrade_to(NATIVE_VERSION, fsync)
             }
+            Change::Insert { rows, .. } if rows.updated().is_some() => self.upgrade_to(FORMAT_VERSION, fsync),
+            change if entries(change).iter().any(|entry| !entry.bases.is_empty()) => self.upgrade_to(FORMAT_VERSION, fsync),
             Change::Prepare { changes, .. } => self.upgrade_for(changes, fsync),
             _ => Ok(()),
         })
@@ -187,8 +191,12 @@ pub(crate) fn remove_leftovers(catalog: &Catalog) -> Result<()> {
     let files = &catalog.files;
     let _ = files.disk.remove(&files.root.join(TEMPORARY));
     adopt_states(catalog);
-    let indexes: Vec<PathBuf> = catalog.segments().flat_map(|segment| segment.adopt_indexes()).collect();
-    let named: BTreeSet<&Path> = catalog.segments().map(|s| s.path()).chain(indexes.iter().map(PathBuf::as_path)).collect();
+    let indexes: Vec<PathBuf> = catalog.segment_parts().flat_map(|part| part.adopt_indexes()).collect();
+    let stored: BTreeSet<u64> = catalog.segments().map(|segment| segment.id()).collect();
+    let pinned = BTreeMap::from_iter(pinned_segments(catalog).map(|segment| (segment.id(), segment)));
+    retire(catalog, pinned.values().copied().filter(|segment| !stored.contains(&segment.id())));
+    let parts = catalog.segment_parts().chain(pinned.values().flat_map(|segment| segment.parts()));
+    let named: BTreeSet<&Path> = parts.map(|part| part.path()).chain(indexes.iter().map(PathBuf::as_path)).collect();
     let entries = |folder: &Path| -> Result<Vec<(PathBuf, bool)>> {
         let entries = files.disk.list(folder).map_err(io_error(folder))?;
         Ok(entries.into_iter().map(|(name, is_folder)| (folder.join(name), is_folder)).collect())
@@ -231,7 +239,7 @@ fn adopt_states(catalog: &Catalog) {
 /// A segment whose file is missing.
 pub(crate) fn missing_segment(catalog: &Catalog) -> Result<Option<PathBuf>> {
     let mut known: BTreeMap<&Path, BTreeSet<String>> = BTreeMap::new();
-    for path in catalog.segments().map(|segment| segment.path()) {
+    for path in catalog.segment_files().map(|segment| segment.path()) {
         let (Some(folder), Some(name)) = (path.parent(), path.file_name()) else { continue };
         if !known.contains_key(folder) {
             let entries = catalog.files.disk.list(folder).map_err(io_error(folder))?;

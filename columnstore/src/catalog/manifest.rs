@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use arrow::array::ArrayRef;
 use capnp::message::{Builder, ReaderOptions};
-use roaring::{RoaringBitmap, RoaringTreemap};
+use roaring::RoaringTreemap;
 use stoa_schema::manifest_capnp::{manifest, partition, table};
 
 use super::{Catalog, Files};
@@ -163,8 +163,7 @@ fn write_table(from: &Table, mut to: table::Builder<'_>, run_bytes: usize) -> Re
         let mut out = partitions.reborrow().get(i as u32);
         let mut segments = out.reborrow().init_segments(partition.segments.len() as u32);
         for (j, stored) in partition.segments.iter().enumerate() {
-            let deleted = stored.deleted.as_ref().map(|deleted| RoaringBitmap::clone(deleted)).unwrap_or_default();
-            write_entry(&SegmentEntry::of(&stored.segment, deleted), segments.reborrow().get(j as u32));
+            write_entry(&SegmentEntry::of_stored(stored), segments.reborrow().get(j as u32));
         }
         let memory = &partition.memory;
         out.set_first_row(memory.first());
@@ -219,7 +218,7 @@ fn read_partition(
     let mut partition = Partition { memory: MemoryRows::starting_at(from.get_first_row()), ..Partition::default() };
     for entry in from.get_segments()? {
         match read_entry(entry)? {
-            Ok(entry) => partition.segments.push(files.stored(def, table, number, &entry)),
+            Ok(entry) => partition.segments.push(files.stored(def, (table, number), &entry, &[&partition])),
             Err(what) => return Ok(Err(format!("table '{}': {what}", def.name))),
         }
     }

@@ -11,6 +11,7 @@ mod prepared;
 pub(crate) mod recovery;
 pub(crate) mod segment_changes;
 mod tables;
+mod updated_rows;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -21,10 +22,10 @@ use crate::definition::TableDef;
 use crate::disk::Disk;
 use crate::disk::rationed::RationedDisk;
 use crate::disk::reserve::{Purpose, Reserve};
-use crate::log::{Change, InsertedRows, SegmentEntry};
+use crate::log::{Change, FileEntry, InsertedRows, SegmentEntry};
 use crate::options::integrity::Integrity;
 use crate::segment::{Claims, Segment, SegmentDisk, StateFolder, WakeIndexer};
-use crate::table::{Partition, Stored, Table};
+use crate::table::{Partition, Stored, Table, distinct_files};
 use crate::{Error, Result};
 use prepared::Prepared;
 use segment_changes::added_segments;
@@ -101,12 +102,19 @@ impl Files {
         self.partition_folder(table, partition).join(format!("{segment}.segment"))
     }
 
-    /// The segment of an entry.
-    pub(crate) fn stored(&self, def: &Arc<TableDef>, table: u64, partition: usize, entry: &SegmentEntry) -> Stored {
+    /// The segment of an entry for a table and partition. It shares the files that the `known` segments have open.
+    pub(crate) fn stored(&self, def: &Arc<TableDef>, place: (u64, usize), entry: &SegmentEntry, known: &[&Partition]) -> Stored {
+        let open = |file: &FileEntry| {
+            let path = self.segment_path(place.0, place.1, file.id);
+            Segment::new(self.segment_disk(), file.id, entry.rows, path, file.written, def, file.columns.as_ref())
+        };
         let segment = entry.segment.clone().unwrap_or_else(|| {
-            let path = self.segment_path(table, partition, entry.id);
-            let foreign = entry.columns.as_ref();
-            Arc::new(Segment::new(self.segment_disk(), entry.id, entry.rows, path, entry.written, def, foreign))
+            let base = |file: &FileEntry| match known.iter().find_map(|part| part.file(file.id)) {
+                Some(shared) => Arc::clone(shared),
+                None => Arc::new(open(file)),
+            };
+            let bases = Vec::from_iter(entry.bases.iter().map(base));
+            Arc::new(open(&entry.file).with_bases(bases.iter().map(Arc::as_ref), entry.patched_at))
         });
         Stored::new(segment.with_indexes_of(def), entry.deleted.clone())
     }
@@ -134,6 +142,8 @@ pub(crate) struct Catalog {
     pub(crate) prepared: BTreeMap<u64, Arc<Prepared>>,
     /// The decisions of this directory, by transaction: whether it commits.
     pub(crate) decided: BTreeMap<u64, bool>,
+    /// The log is being replayed, so files that its records read may have been deleted since.
+    pub(crate) is_recovering: bool,
 }
 
 impl Catalog {
@@ -152,6 +162,7 @@ impl Catalog {
             views: Arc::default(),
             prepared: BTreeMap::new(),
             decided: BTreeMap::new(),
+            is_recovering: false,
         }
     }
 
@@ -183,6 +194,16 @@ impl Catalog {
     pub(crate) fn segments(&self) -> impl Iterator<Item = &Arc<Segment>> {
         let prepared = self.prepared.values().flat_map(|prepared| added_segments(&prepared.changes));
         self.tables.values().flat_map(|t| t.segments()).chain(prepared)
+    }
+
+    /// A part for each file of these.
+    pub(crate) fn segment_files(&self) -> impl Iterator<Item = &Arc<Segment>> {
+        distinct_files(self.segments())
+    }
+
+    /// All their parts. Those with one file may store different indexes.
+    pub(crate) fn segment_parts(&self) -> impl Iterator<Item = &Arc<Segment>> {
+        self.segments().flat_map(Segment::parts)
     }
 
     /// Makes a change.
@@ -262,18 +283,21 @@ impl Catalog {
     }
 
     fn insert(&mut self, table: u64, partition: usize, rows: &InsertedRows) -> Result<()> {
-        let columns = rows.columns(&self.existing(table)?.def).map_err(Error::Invalid)?;
-        self.change(table, partition, |part| part.memory.push(columns))
+        let (columns, bases) = updated_rows::complete(self, table, partition, rows)?;
+        self.change(table, partition, |part| part.memory.push_versions(columns, bases))
     }
 
     fn attach(&mut self, table: u64, partition: usize, segments: &[SegmentEntry]) -> Result<()> {
         let files = Arc::clone(&self.files);
         let def = Arc::clone(&self.existing(table)?.def);
         self.change(table, partition, |part| {
-            part.segments.extend(segments.iter().map(|entry| files.stored(&def, table, partition, entry)));
+            for entry in segments {
+                let stored = files.stored(&def, (table, partition), entry, &[&*part]);
+                part.segments.push(stored);
+            }
             Ok(())
         })?;
-        let next = segments.iter().map(|entry| entry.id + 1).max().unwrap_or(0);
+        let next = segments.iter().map(|entry| entry.file.id + 1).max().unwrap_or(0);
         self.next_segment_id = self.next_segment_id.max(next);
         self.stored += 1;
         Ok(())

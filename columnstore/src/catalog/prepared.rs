@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use super::Catalog;
-use crate::log::{Change, encode_changes};
+use super::{Catalog, updated_rows};
+use crate::log::{Change, InsertedRows, encode_changes};
 use crate::table::key_conflict::AddedRows;
 use crate::table::{Partition, Stored, Table};
 use crate::{Error, MAX_RECORD_BYTES, Result};
@@ -15,7 +15,7 @@ pub(crate) struct Prepared {
     /// Inserts, attached segments, deletes and truncations.
     pub(crate) changes: Vec<Change>,
     /// The rows that it adds to each partition of a table.
-    added: Vec<(u64, usize, Partition)>,
+    pub(super) added: Vec<(u64, usize, Partition)>,
 }
 
 impl Prepared {
@@ -126,14 +126,23 @@ impl Catalog {
             let Some(partition) = partition else { continue };
             let mut part = Partition::default();
             match change {
-                Change::Insert { rows, .. } => part.memory.push(rows.columns(&def).map_err(Error::Invalid)?)?,
+                Change::Insert { rows, .. } => {
+                    let (columns, bases) = updated_rows::complete(self, id, partition, rows)?;
+                    if rows.updated().is_some() {
+                        // Their bases may move before the commit.
+                        *rows = InsertedRows::new(Arc::clone(&columns))?;
+                        rows.bases.clone_from(&bases);
+                    }
+                    part.memory.push_versions(columns, bases)?;
+                }
                 Change::Attach { segments, .. } => {
                     for entry in &mut *segments {
-                        let stored = self.files.stored(&def, id, partition, entry);
+                        let committed = self.existing(id)?.partitions.get(partition).map_or(&part, Arc::as_ref);
+                        let stored = self.files.stored(&def, (id, partition), entry, &[committed, &part]);
                         entry.segment = Some(Arc::clone(&stored.segment));
                         part.segments.push(stored);
                     }
-                    let next = segments.iter().map(|entry| entry.id + 1).max().unwrap_or(0);
+                    let next = segments.iter().map(|entry| entry.file.id + 1).max().unwrap_or(0);
                     self.next_segment_id = self.next_segment_id.max(next);
                 }
                 _ => continue,

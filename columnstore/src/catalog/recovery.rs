@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::{Catalog, Files, directory};
+use super::{Catalog, Files, directory, updated_rows};
 use crate::disk::Disk;
 use crate::error::{corrupt, io_error};
 use crate::{Result, log};
@@ -27,6 +27,7 @@ pub(crate) fn recover(catalog: &mut Catalog, first_log: u64, cut: &mut dyn FnMut
     let numbers = log::files(&*files.disk, &files.root)?;
     let mut last = first_log.saturating_sub(1);
     let mut torn: Option<(PathBuf, u64, String)> = None;
+    catalog.is_recovering = true;
     for number in numbers.iter().filter(|number| **number >= first_log) {
         let path = log::file_path(&files.root, *number);
         let bytes = files.disk.read(&path).map_err(io_error(&path))?;
@@ -51,6 +52,8 @@ pub(crate) fn recover(catalog: &mut Catalog, first_log: u64, cut: &mut dyn FnMut
             torn = Some((path, read.whole, what));
         }
     }
+    catalog.is_recovering = false;
+    updated_rows::check_complete(catalog)?;
     if let Some((path, whole, what)) = torn {
         // A file is removed only after the record that drops it is on disk. So this record was durable once: it is damaged, not
         // torn.

@@ -1,15 +1,28 @@
 //! The segment files that changes add to a state or remove from it.
 
+use std::cell::LazyCell;
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use super::{Catalog, Files};
 use crate::log::{Change, SegmentEntry};
 use crate::segment::{FileFingerprint, Segment};
+use crate::table::{Partition, Stored};
 
 /// The segments that changes add.
 pub(crate) fn added_segments(changes: &[Change]) -> impl Iterator<Item = &Arc<crate::segment::Segment>> {
     changes.iter().flat_map(within).flat_map(entries).filter_map(|entry| entry.segment.as_ref())
+}
+
+/// A part for each file that changes add. One may be listed twice.
+pub(crate) fn added_files(changes: &[Change]) -> impl Iterator<Item = &Arc<Segment>> {
+    let parts = changes
+        .iter()
+        .flat_map(within)
+        .flat_map(entries)
+        .flat_map(|entry| entry.files().zip(entry.segment.iter().flat_map(Segment::parts)));
+    parts.filter_map(|(file, part)| file.is_new.then_some(part))
 }
 
 /// The changes that a change consists of.
@@ -17,7 +30,7 @@ fn within(change: &Change) -> &[Change] {
     if let Change::Prepare { changes, .. } = change { changes } else { std::slice::from_ref(change) }
 }
 
-fn entries(change: &Change) -> &[crate::log::SegmentEntry] {
+pub(super) fn entries(change: &Change) -> &[crate::log::SegmentEntry] {
     if let Change::Attach { segments, .. } | Change::Rewrite { segments, .. } = change { segments } else { &[] }
 }
 
@@ -35,7 +48,8 @@ pub(crate) fn added_paths(files: &Files, changes: &[Change]) -> Vec<(PathBuf, Fi
             }
             _ => continue,
         };
-        paths.extend(segments.iter().map(|e| (files.segment_path(table, partition, e.id), e.written)));
+        let added = segments.iter().flat_map(SegmentEntry::files).filter(|file| file.is_new);
+        paths.extend(added.map(|file| (files.segment_path(table, partition, file.id), file.written)));
     }
     paths
 }
@@ -62,6 +76,25 @@ pub(crate) fn removed_segments(before: &Catalog, change: &Change) -> Vec<Arc<Seg
     }
 }
 
+/// Has the files of removed segments deleted with their last reader, except those that a durable `state` after the removal still uses.
+pub(crate) fn retire<'a>(state: &Catalog, removed: impl IntoIterator<Item = &'a Arc<Segment>>) {
+    let used = LazyCell::new(|| BTreeSet::from_iter(state.segment_parts().map(|part| part.id())));
+    for segment in removed {
+        for part in segment.parts().filter(|part| !part.file().is_shared() || !used.contains(&part.id())) {
+            part.set_delete_on_drop(true);
+        }
+        if segment.file().is_shared() {
+            segment.retain_states(&[]);
+        }
+    }
+}
+
+/// Whether a segment has no rows, and no flush can bring any back.
+pub(crate) fn is_empty(part: &Partition, stored: &Stored) -> bool {
+    // Testing one row is cheaper than counting.
+    stored.is_deleted(0) && stored.rows() == 0 && part.versions_in_memory(stored.segment.id()) == 0
+}
+
 /// The changes that remove the segments whose last rows `changes` deleted, on the way from one state to the next.
 pub(crate) fn drop_empty_segments(before: &Catalog, changes: &[Change], after: &Catalog) -> Vec<Change> {
     let applied = changes.iter().flat_map(|change| match change {
@@ -70,9 +103,8 @@ pub(crate) fn drop_empty_segments(before: &Catalog, changes: &[Change], after: &
     });
     let removal = |change: &Change| {
         let Change::Delete { table, partition, .. } = *change else { return None };
-        let segments = after.table_of(table)?.partitions.get(partition)?.segments.iter();
-        // Testing one row is cheaper than counting.
-        let removed: Vec<u64> = segments.filter(|s| s.is_deleted(0) && s.rows() == 0).map(|s| s.segment.id()).collect();
+        let part = after.table_of(table)?.partitions.get(partition)?;
+        let removed: Vec<u64> = part.segments.iter().filter(|s| is_empty(part, s)).map(|s| s.segment.id()).collect();
         (!removed.is_empty()).then(|| Change::Rewrite { table, partition, through: 0, removed, segments: vec![] })
     };
     applied.filter_map(removal).collect()

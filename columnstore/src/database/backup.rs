@@ -107,7 +107,7 @@ impl BackupSource {
     /// The files that the manifest names.
     pub fn files(&self) -> impl Iterator<Item = BackupFile<'_>> {
         let file = |segment: &'_ Arc<Segment>| (name(segment), segment.fingerprint().length);
-        self.catalog.segments().map(move |segment| {
+        self.catalog.segment_files().map(move |segment| {
             let (name, length) = file(segment);
             BackupFile { name, length, segment }
         })
@@ -158,7 +158,7 @@ impl BackupContents {
     pub fn read(manifest: &[u8], scratch: &Path) -> Result<BackupContents> {
         let files = Arc::new(Files::new(Arc::new(LocalDisk), scratch.to_path_buf()));
         let catalog = decode(manifest, &files)?;
-        let segments = catalog.segments().map(|segment| BackupSegment(Arc::clone(segment))).collect();
+        let segments = catalog.segment_files().map(|segment| BackupSegment(Arc::clone(segment))).collect();
         Ok(BackupContents { tables: catalog.tables.len(), segments })
     }
 }
@@ -190,13 +190,15 @@ impl BackupSegment {
 /// Rows of a segment that [`BackupTable`] decodes at once.
 const BATCH_ROWS: usize = 1 << 14;
 
-/// Reads the rows of one table of a backup. It keeps one segment file at a time.
+/// Reads the rows of one table of a backup. It keeps the files of one segment at a time.
 pub struct BackupTable {
     def: Arc<TableDef>,
     /// The unread segments, last first.
     segments: Vec<Stored>,
     /// The next row of the last one.
     row: usize,
+    /// The IDs of the downloaded files, which later segments may share.
+    fetched: BTreeSet<u64>,
     memory: Vec<Vec<ArrayRef>>,
 }
 
@@ -211,7 +213,7 @@ impl BackupTable {
         let segments = table.partitions.iter().flat_map(|part| &part.segments).rev().cloned().collect();
         let in_memory = table.partitions.iter().filter(|part| part.memory.rows() > 0);
         let memory = in_memory.map(|part| Ok(part.memory.live(u64::MAX)?.0)).collect::<Result<_>>()?;
-        Ok(Some(BackupTable { def: Arc::clone(&table.def), segments, row: 0, memory }))
+        Ok(Some(BackupTable { def: Arc::clone(&table.def), segments, row: 0, fetched: BTreeSet::new(), memory }))
     }
 
     /// Its definition.
@@ -226,8 +228,8 @@ impl BackupTable {
     /// As [`BackupSegment::check`].
     pub fn read(&mut self, fetch: &mut FetchFile<'_>) -> Result<Option<Vec<ArrayRef>>> {
         let Some(Stored { segment, deleted }) = self.segments.last() else { return Ok(self.memory.pop()) };
-        if self.row == 0 {
-            BackupSegment(Arc::clone(segment)).check(fetch)?;
+        for part in segment.parts().filter(|part| self.fetched.insert(part.id())) {
+            BackupSegment(Arc::clone(part)).check(fetch)?;
         }
         let (first, rows) = (self.row, BATCH_ROWS.min(segment.rows() - self.row));
         let live: Option<Vec<u32>> =
@@ -308,23 +310,25 @@ impl Database {
         let (id, mut partitions) = (table.id + offsets.0, vec![]);
         let def = Arc::new(TableDef::clone(&table.def).restored());
         for (number, part) in table.partitions.iter().enumerate() {
-            let mut part = Partition::clone(part);
-            for stored in &mut part.segments {
-                let (name, entry) = (name(&stored.segment), SegmentEntry::of(&stored.segment, Default::default()));
-                let entry = SegmentEntry { id: entry.id + offsets.1, segment: None, ..entry };
-                stored.segment = self.files().stored(&def, id, number, &entry).segment;
-                let head = self.head.lock();
-                self.check_master(&head)?;
-                stored.segment.own_file(self.files().claims.claim(stored.segment.path().to_path_buf()));
-                drop(head);
-                let _held = stored.segment.file().hold_path()?;
-                fetch_segment(&*self.files().disk, &name, &stored.segment, self.options.fsync, fetch)?;
+            let (stored_there, mut part) = (&part.segments, Partition { segments: vec![], ..Partition::clone(part) });
+            for there in stored_there {
+                let entry = SegmentEntry::of_stored(there).renumbered(|id| id + offsets.1);
+                let stored = self.files().stored(&def, (id, number), &entry, &[&part]);
+                for (file, there) in stored.segment.parts().zip(there.segment.parts()).filter(|(file, _)| !file.file().is_new()) {
+                    let head = self.head.lock();
+                    self.check_master(&head)?;
+                    file.own_file(self.files().claims.claim(file.path().to_path_buf()));
+                    drop(head);
+                    let _held = file.file().hold_path()?;
+                    fetch_segment(&*self.files().disk, &name(there), file, self.options.fsync, fetch)?;
+                }
                 let version = stored.segment.version()?;
                 if version > self.writable_version() {
                     let what = format!("the backup of table '{}' has format version {version}", def.name);
                     return Err(Error::Invalid(format!("{what}: upgrade and start all nodes before restoring it")));
                 }
                 self.files().upgrade_to(version, self.options.fsync)?;
+                part.segments.push(stored);
             }
             if self.options.fsync && !part.segments.is_empty() {
                 self.sync_partition(id, number)?;
@@ -340,14 +344,8 @@ impl Database {
         for table in catalog.tables.values() {
             changes.push(Change::CreateTable { id: table.id, def: Arc::clone(&table.def) });
             for (partition, part) in table.partitions.iter().enumerate() {
-                let entry = |stored: &Stored| {
-                    SegmentEntry::of(
-                        &stored.segment,
-                        stored.deleted.as_ref().map(|deleted| (**deleted).clone()).unwrap_or_default(),
-                    )
-                };
                 if !part.segments.is_empty() {
-                    let segments = part.segments.iter().map(entry).collect();
+                    let segments = part.segments.iter().map(SegmentEntry::of_stored).collect();
                     changes.push(Change::Attach { table: table.id, partition, segments });
                 }
                 if part.memory.rows() > 0 {

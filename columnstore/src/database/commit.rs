@@ -20,7 +20,7 @@ use super::log_tail::{LogRecord, position};
 use super::pending_commit::Logged;
 use crate::catalog::Catalog;
 use crate::catalog::directory::remove_logs;
-use crate::catalog::segment_changes::{added_segments, drop_empty_segments, removed_segments};
+use crate::catalog::segment_changes::{added_files, drop_empty_segments, removed_segments};
 use crate::log::{self, Change, LogWriter, encode_changes};
 use crate::options::Durability;
 use crate::segment::Segment;
@@ -65,7 +65,7 @@ impl Database {
         if changes.is_empty() {
             return Ok((Logged::default(), value));
         }
-        added_segments(&changes).try_for_each(|segment| segment.file().hold_path().map(drop))?;
+        added_files(&changes).try_for_each(|segment| segment.file().hold_path().map(drop))?;
         head.catalog.check_prepared(&changes)?;
         self.fence.check_prepares(&head.catalog, &changes)?;
         let mut next = Catalog::clone(&head.catalog);
@@ -84,7 +84,7 @@ impl Database {
         headroom::admit(&head.catalog, &changes, body.len())?;
         self.files.upgrade_for(&changes, self.options.fsync)?;
         // From here on the log may name these files: a record whose write failed may still be found after a crash.
-        added_segments(&changes).for_each(|segment| segment.set_delete_on_drop(false));
+        added_files(&changes).for_each(|segment| segment.set_delete_on_drop(false));
         next.checksum = self.write_record(&head, &next, on_disk, &changes, &body)?;
         head.advance(next, &changes);
         let is_eager = !self.options.fsync || self.must_sync(&head, head.catalog.sequence - 1);
@@ -92,7 +92,7 @@ impl Database {
             self.lazy_resolutions.lock().push(head.catalog.sequence, transaction);
         }
         then(&mut head);
-        self.ship(&head, body, added_segments(&changes));
+        self.ship(&head, body, added_files(&changes));
         let to_disk = self.must_sync(&head, on_disk);
         let waits = to_disk || matches!(head.role, Role::Master(_));
         if !waits {

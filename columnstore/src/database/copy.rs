@@ -2,6 +2,7 @@
 
 pub(crate) mod resync;
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -54,7 +55,8 @@ impl LogRecord {
     /// The files of the segments that it adds.
     #[must_use]
     pub fn files(&self) -> Vec<SegmentFile> {
-        self.segments.iter().map(SegmentFile::of).collect()
+        let mut seen = BTreeSet::new();
+        self.segments.iter().filter(|part| seen.insert(part.id())).map(SegmentFile::of).collect()
     }
 }
 
@@ -79,7 +81,7 @@ impl CopySource {
     /// The files that the manifest names.
     #[must_use]
     pub fn files(&self) -> Vec<SegmentFile> {
-        self.0.segments().map(SegmentFile::of).collect()
+        self.0.segment_files().map(SegmentFile::of).collect()
     }
 }
 
@@ -258,7 +260,7 @@ impl CopyReceiver {
         let (catalog, _) = Catalog::decode(manifest, &self.files).map_err(|what| corrupt(root, &what))?;
         let native = catalog.tables.values().any(|table| table.def.uses_native_types());
         let mut version = if native { crate::version::NATIVE_VERSION } else { crate::version::BASE_VERSION };
-        for segment in catalog.segments() {
+        for segment in catalog.segment_files() {
             check_fingerprint(&**disk, segment.path(), segment.fingerprint())?;
             version = version.max(segment.version()?);
         }

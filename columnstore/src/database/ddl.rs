@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use super::Database;
 use super::head::Head;
 use super::locks::NO_OWNER;
+use crate::catalog::segment_changes::retire;
 use crate::definition::TableDef;
 use crate::definition::alter::AlterTable;
 use crate::definition::global_keys::has_global_keys;
@@ -55,7 +56,7 @@ impl Database {
             None => Err(Error::NoSuchTable(name.into())),
         };
         let table = self.retry_ddl(name, || self.commit(drop))?;
-        table.iter().flat_map(|table| table.segments()).for_each(|segment| segment.set_delete_on_drop(true));
+        retire(&self.catalog(), table.iter().flat_map(|table| table.segments()));
         Ok(table.is_some())
     }
 
@@ -71,7 +72,7 @@ impl Database {
             self.check_locks(head, NO_OWNER, &changes)?;
             Ok((changes, Arc::clone(table)))
         })?;
-        table.segments().for_each(|segment| segment.set_delete_on_drop(true));
+        retire(&self.catalog(), table.segments());
         Ok(())
     }
 

@@ -23,7 +23,8 @@ impl Database {
     /// # Errors
     /// [`Error::NoSuchTable`]; [`Error::Io`] or [`Error::Corrupt`].
     pub fn update_indexes(&self, name: &str, is_cancelled: &dyn Fn() -> bool) -> Result<()> {
-        let segments: Vec<Weak<Segment>> = self.catalog().named(name)?.segments().map(Arc::downgrade).collect();
+        let segments: Vec<Weak<Segment>> =
+            self.catalog().named(name)?.segments().flat_map(Segment::parts).map(Arc::downgrade).collect();
         let alive = || segments.iter().filter_map(Weak::upgrade);
         alive().for_each(|segment| segment.remove_dropped_indexes());
         let workers = self.options.scheduler.workers();
@@ -46,7 +47,7 @@ impl Database {
     pub(super) fn start_indexer(self: &Arc<Self>) {
         let Some(indexer) = &self.files.indexer else { return };
         let _ = indexer.set(Background { thread: "stoa-indexer", product: "an index", pass }.waker(self));
-        if self.catalog().segments().any(|segment| segment.lacks_indexes()) {
+        if self.catalog().segment_parts().any(|segment| segment.lacks_indexes()) {
             self.wake_indexer(&self.catalog(), 0);
         }
     }
@@ -56,8 +57,9 @@ impl Database {
 fn pass(database: &Weak<Database>) -> Result<()> {
     let Some(open) = database.upgrade() else { return Ok(()) };
     let catalog = open.catalog();
-    catalog.segments().for_each(|segment| segment.remove_dropped_indexes());
-    let lacking: Vec<Weak<Segment>> = catalog.segments().filter(|segment| segment.lacks_indexes()).map(Arc::downgrade).collect();
+    catalog.segment_parts().for_each(|segment| segment.remove_dropped_indexes());
+    let lacking: Vec<Weak<Segment>> =
+        catalog.segment_parts().filter(|segment| segment.lacks_indexes()).map(Arc::downgrade).collect();
     drop((catalog, open));
     let mut outcome = Ok(());
     for segment in lacking {

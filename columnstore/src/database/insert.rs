@@ -20,6 +20,14 @@ impl RecordBudget {
     pub fn new(options: &Options) -> RecordBudget {
         RecordBudget(options.record_bytes / 4)
     }
+
+    /// Takes the size of rows from the budget, unless they belong in segments.
+    pub fn admits(&mut self, options: &Options, columns: &[ArrayRef]) -> bool {
+        let (rows, bytes) = (columns.first().map_or(0, Array::len), row_bytes(columns, None));
+        let fits = rows < options.flush_rows.max(1) && bytes < options.flush_bytes && bytes <= self.0;
+        self.0 -= if fits { bytes } else { 0 };
+        fits
+    }
 }
 
 impl Database {
@@ -31,9 +39,7 @@ impl Database {
         columns: Vec<ArrayRef>,
         budget: &mut RecordBudget,
     ) -> Result<Change> {
-        let (rows, bytes) = (columns.first().map_or(0, Array::len), row_bytes(&columns, None));
-        if rows < self.options.flush_rows.max(1) && bytes < self.options.flush_bytes && bytes <= budget.0 {
-            budget.0 -= bytes;
+        if budget.admits(&self.options, &columns) {
             return Ok(Change::Insert { table: table.id, partition, rows: InsertedRows::new(columns.into())? });
         }
         let (columns, _) = sorted(columns, &table.def)?;

@@ -24,7 +24,7 @@ use crate::definition::TableDef;
 use crate::log::Change;
 use crate::segment::Segment;
 use crate::table::Table;
-use crate::table::committed_rows::{batches, visit_rows};
+use crate::table::by_address::{batches, visit_rows};
 use crate::table::footprint::key_hashes;
 use crate::table::keys::read_rows;
 use crate::values::sharding::shard_hashes;

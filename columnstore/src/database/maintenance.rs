@@ -11,8 +11,13 @@ use std::sync::{Arc, Weak};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use parking_lot::MutexGuard;
+
 use super::Database;
+use super::fold::{self, Fold};
 use super::merge_policy::{due_merge, fit_to_disk, forced_merge, is_reclaim_due};
+use super::prepared_deletes::MovedRows;
+use super::rewrite::RewriteJob;
 use super::tasks::{Maintenance, Task};
 use crate::catalog::Catalog;
 use crate::definition::TableDef;
@@ -44,26 +49,35 @@ const RESUMED_TABLES: usize = 32;
 /// The shortest interval between the checkpoints that free space on a nearly full disk.
 const RECLAIM_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A flush or merge of a partition: which rows to rewrite.
-struct RewriteJob {
-    segments: Vec<u64>,
-    /// Rows in memory below this number.
-    through: u64,
+/// What to rewrite in a partition.
+#[derive(Clone, Copy)]
+enum Job {
+    /// All rows in memory.
+    Flush,
+    /// The next merge that is due. For the ID, see [`forced_merge`].
+    Merge(u64),
+    MergeAll,
 }
 
-impl RewriteJob {
-    fn merge(segments: Vec<u64>) -> RewriteJob {
-        RewriteJob { segments, through: 0 }
-    }
+/// The folds of a flush. They replace segments as a merge does, so they come with its lock, and there are none while one runs.
+fn folds_of_flush<'a>(database: &'a Database, table: &'a Table, partition: usize) -> (Vec<Fold<'a>>, Option<MutexGuard<'a, ()>>) {
+    let part = &table.partitions[partition];
+    let mut folds = fold::of_memory(database, &table.def, part, part.memory.next());
+    folds.retain(|fold| {
+        let segments = &[fold.segments[0].segment.id()];
+        !MovedRows { table: table.id, partition, segments, through: 0 }.are_pinned(&database.catalog())
+    });
+    let merging = (!folds.is_empty()).then(|| database.maintenance.merging.try_lock()).flatten();
+    (if merging.is_some() { folds } else { vec![] }, merging)
+}
 
-    /// Of all segments.
-    fn merge_all(part: &Partition) -> RewriteJob {
-        RewriteJob::merge(part.segments.iter().map(|s| s.segment.id()).collect())
+fn next_merge<'a>(database: &Database, def: &TableDef, part: &'a Partition, before: u64) -> Result<RewriteJob<'a>> {
+    let due = forced_merge(def, part, &database.options, before)?;
+    if let Some(siblings) = if due.folds { fold::of_siblings(part, &database.options)? } else { None } {
+        return Ok(RewriteJob::folding(vec![siblings], 0));
     }
-
-    fn flush(part: &Partition) -> RewriteJob {
-        RewriteJob { segments: vec![], through: part.memory.next() }
-    }
+    let available = database.files.reserve.as_ref().and_then(|reserve| reserve.available()).unwrap_or(u64::MAX);
+    Ok(RewriteJob::merge(fit_to_disk(part, due.segments, available)))
 }
 
 /// Whether a partition has enough rows in memory for a flush.
@@ -84,12 +98,10 @@ impl Database {
     /// [`Error::NoSuchTable`]; [`Error::Io`], after all partitions were tried.
     pub fn flush_table(self: &Arc<Self>, name: &str) -> Result<()> {
         let table = self.existing(name)?;
-        each_partition(&table, |partition| {
-            self.run_job(Task::Flush(table.id, partition), |_, part| Ok(RewriteJob::flush(part))).map(drop)
-        })
+        each_partition(&table, |partition| self.run_job(table.id, partition, Job::Flush).map(drop))
     }
 
-    /// Runs all merges that are due, and rewrites the segments with deleted rows. With `full`, merges all segments of each partition
+    /// Runs all merges that are due, and rewrites the segments with deleted rows or replaced values. With `full`, merges all segments of each partition
     /// into one sorted run per time window; the partition must fit into memory.
     ///
     /// # Errors
@@ -100,13 +112,12 @@ impl Database {
             self.flush_table(name)?;
         }
         each_partition(&table, |partition| {
-            let task = Task::Merge(table.id, partition);
             if full {
-                return self.run_job(task, |_, part| Ok(RewriteJob::merge_all(part))).map(drop);
+                return self.run_job(table.id, partition, Job::MergeAll).map(drop);
             }
             // Later segments are exempt, so that concurrent deletes cannot keep this running.
             let before = self.next_segment_id.load(Ordering::Relaxed);
-            while self.run_merge(task, before)? {}
+            while self.run_job(table.id, partition, Job::Merge(before))? {}
             Ok(())
         })
     }
@@ -115,34 +126,37 @@ impl Database {
         Ok(Arc::clone(self.catalog().named(name)?))
     }
 
-    /// Whether a merge was due and done. For `before`, see [`forced_merge`].
-    fn run_merge(self: &Arc<Self>, task: Task, before: u64) -> Result<bool> {
-        let available = self.files.reserve.as_ref().and_then(|reserve| reserve.available()).unwrap_or(u64::MAX);
-        self.run_job(task, |def, part| {
-            Ok(RewriteJob::merge(fit_to_disk(part, forced_merge(def, part, &self.options, before)?.segments, available)))
-        })
-    }
-
     /// Runs a job on the newest state of a partition. Returns whether there was one that could be done.
-    fn run_job(self: &Arc<Self>, task: Task, of: impl FnOnce(&TableDef, &Partition) -> Result<RewriteJob>) -> Result<bool> {
-        let (alone, id, partition) = match task {
-            Task::Flush(table, partition) => (&self.maintenance.flushing, table, partition),
-            Task::Merge(table, partition) => (&self.maintenance.merging, table, partition),
-            Task::Checkpoint => return Ok(false),
+    fn run_job(self: &Arc<Self>, id: u64, partition: usize, job: Job) -> Result<bool> {
+        let (_alone, task) = match job {
+            Job::Flush => (self.maintenance.flushing.lock(), Task::Flush(id, partition)),
+            Job::Merge(_) | Job::MergeAll => (self.maintenance.merging.lock(), Task::Merge(id, partition)),
         };
-        let _alone = alone.lock();
         self.run_task(task, || {
             let catalog = self.catalog();
             let Some(table) = catalog.table_of(id) else { return Ok(false) };
             let Some(part) = table.partitions.get(partition) else { return Ok(false) };
-            let RewriteJob { segments, through } = of(&table.def, part)?;
-            if segments.is_empty() && through <= part.memory.first() {
+            let (folds, _merging) =
+                if matches!(job, Job::Flush) { folds_of_flush(self, table, partition) } else { (vec![], None) };
+            let job = match job {
+                Job::Flush => RewriteJob::folding(folds, part.memory.next()),
+                Job::Merge(before) => next_merge(self, &table.def, part, before)?,
+                Job::MergeAll => RewriteJob::merge(part.segments.iter().map(|stored| stored.segment.id()).collect()),
+            };
+            if job.segments.is_empty() && job.through <= part.memory.first() {
                 return Ok(false);
             }
             self.maintenance.tasks.lock().begin(task);
             // Writers wait for a flush, so it does not inherit the priority of the statement that started it.
             let _scope = matches!(task, Task::Flush(..)).then(|| self.options.scheduler.maintenance_task().enter());
-            self.options.scheduler.workers().install(|| self.rewrite(table, partition, &segments, through))
+            let rewrite = |job: &RewriteJob<'_>| self.options.scheduler.workers().install(|| self.rewrite(table, partition, job));
+            match rewrite(&job) {
+                // Whatever is wrong with the segments, the rows in memory are complete.
+                Ok(false) | Err(_) if job.through > 0 && !job.folds.is_empty() => {
+                    rewrite(&RewriteJob::folding(vec![], job.through))
+                }
+                moved => moved,
+            }
         })
     }
 
@@ -229,12 +243,9 @@ impl Database {
         }
         // An error stays in the state of the task, and is returned by an explicit call.
         for (table, partition) in self.maintained_partitions() {
-            let _ = self.run_job(Task::Flush(table.id, partition), |_, part| Ok(RewriteJob::flush(part)));
-            let merge = |def: &TableDef, part: &Partition| match part.segments.len() {
-                0 | 1 => Ok(RewriteJob::merge(due_merge(def, part, &self.options)?.segments)),
-                _ => Ok(RewriteJob::merge_all(part)),
-            };
-            let _ = self.run_job(Task::Merge(table.id, partition), merge);
+            let _ = self.run_job(table.id, partition, Job::Flush);
+            let has_several = self.catalog().table_of(table.id).is_some_and(|now| now.partitions[partition].segments.len() > 1);
+            let _ = self.run_job(table.id, partition, if has_several { Job::MergeAll } else { Job::Merge(0) });
         }
         let _ = self.checkpoint();
     }
@@ -350,7 +361,7 @@ impl MaintenanceLoop {
             let task = Task::Flush(id, partition);
             let aged = aged && part.memory.next() > part.memory.first();
             if (aged || is_flush_due(part, &database.options) || database.has_failed(task)) && database.may_start(task) {
-                let _ = database.run_job(task, |_, part| Ok(RewriteJob::flush(part)));
+                let _ = database.run_job(id, partition, Job::Flush);
                 // A job can give up without an error.
                 self.flushes.insert((id, partition));
             }
@@ -407,7 +418,7 @@ impl MaintenanceLoop {
             let database = Arc::clone(database);
             let merge = move || {
                 let _scope = database.options.scheduler.maintenance_task().enter();
-                let _ = database.run_merge(task, 0);
+                let _ = database.run_job(id, partition, Job::Merge(0));
                 drop(permit);
             };
             self.merger = std::thread::Builder::new().name("stoa-merge".into()).spawn(merge).ok();

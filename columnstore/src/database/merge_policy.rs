@@ -8,7 +8,9 @@ use std::collections::BTreeMap;
 
 use arrow::datatypes::DataType;
 
+use super::fold;
 use super::time_windows::TimeWindows;
+use crate::catalog::segment_changes::is_empty;
 use crate::definition::TableDef;
 use crate::options::Options;
 use crate::table::{Partition, Stored};
@@ -42,6 +44,8 @@ pub(super) struct DueMerge {
     /// Whether it bypasses the throttle. Rewrites for deleted rows do not: a split makes them due in all partitions at once, and each
     /// may take half of the memory limit.
     pub is_urgent: bool,
+    /// They are siblings, of which only the columns that differ are written.
+    pub folds: bool,
 }
 
 /// The next merge of a partition: segments that are due for their deleted rows, and size classes with [`FAN_IN`] or more segments in
@@ -53,17 +57,23 @@ pub(super) fn due_merge(def: &TableDef, part: &Partition, options: &Options) -> 
     forced_merge(def, part, options, 0)
 }
 
-/// As [`due_merge`], and any deleted row makes a segment with an ID below `before` due.
+/// As [`due_merge`], and any deleted row or replaced value makes a segment with an ID below `before` due.
 pub(super) fn forced_merge(def: &TableDef, part: &Partition, options: &Options, before: u64) -> Result<DueMerge> {
     // Empty segments go first and alone, because that needs no disk space.
-    let empty: Vec<u64> = part.segments.iter().filter(|stored| stored.rows() == 0).map(|stored| stored.segment.id()).collect();
+    let empty: Vec<u64> =
+        part.segments.iter().filter(|stored| is_empty(part, stored)).map(|stored| stored.segment.id()).collect();
     if !empty.is_empty() {
-        return Ok(DueMerge { pending: empty.len(), is_urgent: empty.len() > URGENT_SEGMENTS, segments: empty });
+        return Ok(DueMerge { pending: empty.len(), is_urgent: empty.len() > URGENT_SEGMENTS, segments: empty, folds: false });
+    }
+    if let Some(siblings) = if before == 0 { fold::of_siblings(part, options)? } else { None } {
+        let segments = Vec::from_iter(siblings.segments.iter().map(|stored| stored.segment.id()));
+        return Ok(DueMerge { pending: segments.len(), is_urgent: false, segments, folds: true });
     }
     let windows = TimeWindows::of(def, part)?;
     let (mut all, mut small) = (Vec::new(), BTreeMap::<Option<i64>, Classes<'_>>::new());
     for stored in &part.segments {
-        if is_reclaim_due(part, stored, options) || (stored.segment.id() < before && stored.deleted_rows() > 0) {
+        let has_garbage = stored.deleted_rows() > 0 || !stored.segment.bases().is_empty();
+        if is_reclaim_due(part, stored, options) || (stored.segment.id() < before && has_garbage) {
             all.push(stored);
         } else if stored.rows() < options.segment_rows as u64 / 2 {
             let window = windows.as_ref().map(|windows| windows.of_segment(stored)).transpose()?;
@@ -85,7 +95,7 @@ pub(super) fn forced_merge(def: &TableDef, part: &Partition, options: &Options, 
         }
         segments.push(stored.segment.id());
     }
-    Ok(DueMerge { segments, pending: all.len(), is_urgent })
+    Ok(DueMerge { segments, pending: all.len(), is_urgent, folds: false })
 }
 
 /// Reduces a merge that needs more than the `available` disk space to its cheapest segment with deleted rows, if it has one.
@@ -99,11 +109,16 @@ pub(super) fn fit_to_disk(part: &Partition, merge: Vec<u64>, available: u64) -> 
 }
 
 /// Whether a quarter of a segment's rows are deleted, or any row of an old one. Deleted data thus leaves the disk within
-/// [`Options::reclaim_age`], across restarts, at the cost of one rewrite in that time.
+/// [`Options::reclaim_age`], across restarts, at the cost of one rewrite in that time. So do the values that patches have replaced.
+/// Rows that the next flush may fold back do not count as deleted.
 pub(super) fn is_reclaim_due(part: &Partition, stored: &Stored, options: &Options) -> bool {
-    let deleted = stored.deleted_rows();
-    (deleted * 4 >= stored.segment.rows() as u64 && !is_draining(part, stored, options))
-        || (deleted > 0 && stored.segment.file().age() >= options.reclaim_age)
+    let (segment, deleted) = (&stored.segment, stored.deleted_rows());
+    let is_due = |deleted: u64| {
+        (deleted * 4 >= segment.rows() as u64 && !is_draining(part, stored, options))
+            || (deleted > 0 && segment.root().file().age() >= options.reclaim_age)
+    };
+    (is_due(deleted) && is_due(deleted.saturating_sub(part.versions_in_memory(segment.id()))))
+        || segment.patch_age().is_some_and(|age| age >= options.reclaim_age)
 }
 
 /// Whether updates seem to be moving the rows of a tiny, new segment back to memory. It would be rewritten every few commits, only to

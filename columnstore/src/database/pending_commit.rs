@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::Database;
 use super::group_commit::Uncommitted;
 use crate::Result;
+use crate::catalog::segment_changes::retire;
 use crate::log::journal::Journal;
 use crate::segment::Segment;
 
@@ -30,7 +31,9 @@ impl Logged {
                 database.lazy_resolutions.lock().synced(record.end.catalog.sequence);
             }
         }
-        self.removed.iter().for_each(|segment| segment.set_delete_on_drop(true));
+        if !self.removed.is_empty() {
+            retire(&database.catalog(), &self.removed);
+        }
         if self.has_changes {
             database.wake_maintenance();
         }

@@ -3,6 +3,7 @@
 //! Copies of a partition have identical files, so one file replaces another. Copies of a REFERENCE table have the same rows, but
 //! not always in the same files, so the whole table may have to be replaced.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -10,11 +11,12 @@ use roaring::RoaringBitmap;
 
 use super::Database;
 use crate::catalog::Catalog;
+use crate::catalog::segment_changes::retire;
 use crate::disk::reserve::Purpose;
 use crate::error::corrupt;
 use crate::log::{Change, SegmentEntry};
-use crate::segment::{FileFingerprint, Segment};
-use crate::table::{Partition, Stored, Table};
+use crate::segment::{FileFingerprint, Segment, StoredSegment};
+use crate::table::{Partition, Stored, Table, distinct_files};
 use crate::{Error, Result};
 
 /// A check returns to its caller after this time, so that it can be cancelled.
@@ -59,8 +61,8 @@ impl Database {
     pub fn check_segments(&self, table: Option<&str>, first: u64) -> CheckedSegments {
         let catalog = self.catalog();
         let mut segments: Vec<&Arc<Segment>> = match table {
-            Some(name) => catalog.table(name).into_iter().flat_map(|table| table.segments()).collect(),
-            None => catalog.segments().collect(),
+            Some(name) => distinct_files(catalog.table(name).into_iter().flat_map(|table| table.segments())).collect(),
+            None => catalog.segment_files().collect(),
         };
         segments.retain(|segment| segment.id() >= first);
         segments.sort_unstable_by_key(|segment| segment.id());
@@ -85,7 +87,7 @@ impl Database {
     /// [`Error::Invalid`] if there is no such file that is healthy; [`Error::Io`].
     pub fn read_segment(&self, file: FileFingerprint, offset: u64, most: usize) -> Result<Vec<u8>> {
         let catalog = self.catalog();
-        let mut same = catalog.segments().filter(|segment| segment.fingerprint() == file).map(|segment| segment.file());
+        let mut same = catalog.segment_files().filter(|segment| segment.fingerprint() == file).map(|segment| segment.file());
         let healthy = same.find(|file| match offset {
             0 => file.verify().inspect_err(|error| file.note_damaged(error)).is_ok(),
             _ => !file.is_damaged(),
@@ -97,7 +99,7 @@ impl Database {
     #[must_use]
     pub fn damaged_tables(&self) -> Vec<Arc<Table>> {
         let mut tables = self.tables();
-        tables.retain(|table| table.segments().any(|segment| segment.file().is_damaged()));
+        tables.retain(|table| table.segments().flat_map(|segment| segment.files()).any(StoredSegment::is_damaged));
         tables
     }
 
@@ -135,10 +137,8 @@ impl Database {
         let ([ours], [theirs], true) = (&table.partitions[..], &other.partitions[..], is_same) else {
             return Err(changed().into());
         };
-        let mut segments = Vec::new();
-        for stored in &theirs.segments {
-            segments.push(self.import_segment(&table, stored, &fetch(stored.segment.fingerprint())?)?);
-        }
+        let mut segments =
+            Vec::from_iter(self.import_segments(&table, theirs, fetch)?.segments.iter().map(SegmentEntry::of_stored));
         if theirs.memory.rows() > 0 {
             let (written, _) = self.write_segments(&table, 0, &theirs.memory.live(u64::MAX)?.0, Purpose::Reclaim)?;
             segments.extend(written.iter().map(|segment| SegmentEntry::of(segment, RoaringBitmap::new())));
@@ -151,22 +151,35 @@ impl Database {
             let removed = table.segments().map(|segment| segment.id()).collect();
             Ok((vec![Change::Rewrite { table: table.id, partition: 0, through: ours.memory.next(), removed, segments }], ()))
         })?;
-        for segment in table.segments() {
-            segment.set_delete_on_drop(true);
-            segment.file().note_repaired();
-        }
+        retire(&self.catalog(), table.segments());
+        table.segments().flat_map(|segment| segment.files()).for_each(StoredSegment::note_repaired);
         Ok(())
     }
 
-    /// Stores and verifies a segment of another copy under a new ID.
-    fn import_segment(&self, table: &Table, stored: &Stored, bytes: &[u8]) -> Result<SegmentEntry> {
-        let deleted = stored.deleted.as_deref().cloned().unwrap_or_default();
-        let (id, claim) = self.new_segment(table.id, 0)?;
-        let entry = SegmentEntry { id, segment: None, ..SegmentEntry::of(&stored.segment, deleted) };
-        let segment = self.files.stored(&table.def, table.id, 0, &entry).segment;
-        segment.own_file(claim);
-        segment.file().store(bytes)?;
-        Ok(SegmentEntry { segment: Some(segment), ..entry })
+    /// Stores and verifies the segments of another copy under new IDs.
+    fn import_segments<E: From<Error>>(
+        &self,
+        table: &Table,
+        theirs: &Partition,
+        fetch: impl Fn(FileFingerprint) -> std::result::Result<Vec<u8>, E>,
+    ) -> std::result::Result<Partition, E> {
+        let (mut ids, mut claims, mut imported) = (BTreeMap::new(), BTreeMap::new(), Partition::default());
+        for file in distinct_files(theirs.segments.iter().map(|stored| &stored.segment)) {
+            let (id, claim) = self.new_segment(table.id, 0)?;
+            ids.insert(file.id(), id);
+            claims.insert(id, claim);
+        }
+        for stored in &theirs.segments {
+            let entry = SegmentEntry::of_stored(stored).renumbered(|id| ids[&id]);
+            let stored = self.files.stored(&table.def, (table.id, 0), &entry, &[&imported]);
+            for (part, claim) in stored.segment.parts().filter_map(|part| Some((part, claims.remove(&part.id())?))) {
+                let bytes = fetch(part.fingerprint())?;
+                part.own_file(claim);
+                part.file().store(&bytes)?;
+            }
+            imported.segments.push(stored);
+        }
+        Ok(imported)
     }
 }
 

@@ -105,7 +105,11 @@ impl Database {
         let mut next = Catalog::clone(&head.catalog);
         for change in &changes {
             removed.extend(removed_segments(&next, change));
-            next.apply(change).map_err(|e| refused(format!("it cannot be applied ({e})")))?;
+            next.apply(change).map_err(|error| match error {
+                // An update reads the row that it replaces.
+                Error::Io { .. } | Error::Unreadable(_) => error,
+                error => refused(format!("it cannot be applied ({error})")),
+            })?;
         }
         self.files.upgrade_for(&changes, self.options.fsync)?;
         (next.sequence, next.term) = (record.lsn, record.term);

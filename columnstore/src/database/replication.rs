@@ -232,7 +232,7 @@ impl Database {
         let changes = decode_changes(&record.body).map_err(|what| corrupt(&self.files.root, &what))?;
         let mut segments = Vec::new();
         for path in added_paths(&self.files, &changes) {
-            match catalog.segments().find(|segment| segment.path() == path.0) {
+            match catalog.segment_parts().find(|segment| segment.path() == path.0) {
                 Some(segment) => segments.push(Arc::clone(segment)),
                 None => return Ok(None),
             }

@@ -10,51 +10,109 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use arrow::array::{Array, ArrayRef, UInt32Array};
+use arrow::compute::take;
 use rayon::prelude::*;
-use roaring::RoaringBitmap;
 use stoa_scheduler::step;
 
 use super::Database;
+use super::fold::Fold;
 use super::forward::{Forward, LiveRows, SourceSegment, Sources};
 use super::head::Head;
 use super::merge_policy::peak_bytes;
 use super::prepared_deletes::MovedRows;
 use super::staging;
 use super::time_windows::TimeWindows;
+use crate::catalog::segment_changes::retire;
 use crate::definition::TableDef;
-use crate::disk::DiskFile;
 use crate::disk::reserve::Purpose;
-use crate::error::io_error;
 use crate::log::{Change, SegmentEntry, encode_changes};
 use crate::segment::sort::sorted;
-use crate::segment::{Claim, Segment, SegmentFormat, build_segment};
-use crate::table::address::{RowLocation, SEGMENTS};
+use crate::segment::{Segment, StoredSegment};
+use crate::table::address::RowLocation;
 use crate::table::{Partition, Stored, Table};
-use crate::values::sizes::{pieces, slices};
+use crate::values::sizes::slices;
 use crate::{BLOCK_ROWS, Error, MAX_SEGMENT_ROWS, Reads, Result};
 
 /// How long written segments are kept while a prepared bulk change pins their sources.
 const PINNED_TIMEOUT: Duration = Duration::from_secs(1);
 const PINNED_RETRY: Duration = Duration::from_millis(2);
 
-impl Database {
-    /// Moves the live rows of some segments of a partition, and its rows in memory below `through`, to new segments. Returns
-    /// whether they were moved; they are not if the table was altered, a source was removed, or a prepared bulk change deletes
-    /// some of them. One flush and one merge run at a time.
-    pub(super) fn rewrite(self: &Arc<Self>, table: &Arc<Table>, partition: usize, ids: &[u64], through: u64) -> Result<bool> {
-        if (MovedRows { table: table.id, partition, segments: ids, through }).are_pinned(&self.catalog()) {
-            return Ok(false);
-        }
+/// The rows of a partition that a flush or merge moves.
+pub(super) struct RewriteJob<'a> {
+    pub segments: Vec<u64>,
+    /// Rows in memory below this number.
+    pub through: u64,
+    /// If there are any, their segments are the `segments`, in that order.
+    pub folds: Vec<Fold<'a>>,
+}
+
+impl<'a> RewriteJob<'a> {
+    pub fn merge(segments: Vec<u64>) -> RewriteJob<'a> {
+        RewriteJob { segments, through: 0, folds: vec![] }
+    }
+
+    pub fn folding(folds: Vec<Fold<'a>>, through: u64) -> RewriteJob<'a> {
+        let segments = folds.iter().flat_map(|fold| &fold.segments).map(|stored| stored.segment.id()).collect();
+        RewriteJob { segments, through, folds }
+    }
+
+    /// Writes its live rows to new segments.
+    pub fn write(&self, database: &Database, table: &Arc<Table>, partition: usize) -> Result<(Vec<Stored>, Forward)> {
         let part = &table.partitions[partition];
         // New checksums would hide damage for good, so the sources are verified both before and after they are read.
-        let inputs = part.segments.iter().filter(|stored| stored.rows() > 0 && ids.contains(&stored.segment.id()));
-        let verify_sources = || inputs.clone().for_each(|stored| stored.segment.file().verify_mappings());
+        let inputs = part.segments.iter().filter(|stored| stored.rows() > 0 && self.segments.contains(&stored.segment.id()));
+        let verify_sources = || inputs.clone().flat_map(|stored| stored.segment.files()).for_each(StoredSegment::verify_mappings);
         verify_sources();
-        let reads = if ids.is_empty() { Reads::default() } else { Reads::of_scan(table) };
-        let (written, forward) = self.write_sources(table, partition, ids, through)?;
+        let reads = if self.segments.is_empty() { Reads::default() } else { Reads::of_scan(table) };
+        let written = match self.folds[..] {
+            [] => database.write_sources(table, partition, &self.segments, self.through)?,
+            _ => self.write_folds(database, table, partition)?,
+        };
         verify_sources();
-        reads.check()?;
-        staging::wait(self, written.iter())?;
+        reads.check().map(|()| written)
+    }
+
+    /// Writes a patched segment for each fold, followed by the other rows in memory.
+    fn write_folds(&self, database: &Database, table: &Table, partition: usize) -> Result<(Vec<Stored>, Forward)> {
+        let inputs = Vec::from_iter(self.folds.iter().flat_map(|fold| &fold.segments).copied());
+        let (sources, memory) = list_sources(&table.partitions[partition], &inputs, self.through)?;
+        let (mut written, mut starts, mut destination, mut done) = (vec![], vec![], Vec::with_capacity(sources.rows), 0);
+        let mut of_memory = vec![None; sources.numbers.len()];
+        for fold in &self.folds {
+            let positions =
+                fold.versions.iter().map(|(number, _)| sources.numbers.partition_point(|other| other < number) as u32);
+            let positions = UInt32Array::from_iter_values(positions);
+            written.push(fold.write(database, (table, partition), &memory, &positions)?);
+            destination.extend(fold.segments.iter().flat_map(|stored| stored.live()).map(|row| done + row));
+            positions.values().iter().zip(&fold.versions).for_each(|(at, (_, row))| of_memory[*at as usize] = Some(done + row));
+            starts.push(done as usize);
+            done += fold.segments[0].segment.rows() as u32;
+        }
+        let rest = UInt32Array::from_iter_values((0..).zip(&of_memory).filter_map(|(at, to)| to.is_none().then_some(at)));
+        if !rest.is_empty() {
+            let columns = memory.iter().map(|column| Ok(take(column, &rest, None)?)).collect::<Result<_>>()?;
+            let (columns, order) = sorted(columns, &table.def)?;
+            let (segments, offsets) = database.write_segments(table, partition, &columns, Purpose::Growth)?;
+            written.extend(segments.into_iter().map(|segment| Stored { segment, deleted: None }));
+            starts.extend(offsets.iter().map(|offset| done as usize + offset));
+            let places = order.map_or_else(|| Vec::from_iter(0..rest.len() as u32), |order| inverse(&order));
+            rest.values().iter().zip(places).for_each(|(at, row)| of_memory[*at as usize] = Some(done + row));
+        }
+        destination.extend(of_memory.into_iter().flatten());
+        let segments = written.iter().map(|stored| stored.segment.id()).collect();
+        Ok((written, Forward { table: table.id, partition, sources, destination, segments, starts }))
+    }
+}
+
+impl Database {
+    /// Moves the live rows of a job to new segments. Returns whether they were moved; they are not if the table was altered, a source
+    /// was removed, or a prepared bulk change deletes some of them. One flush and one merge run at a time.
+    pub(super) fn rewrite(self: &Arc<Self>, table: &Arc<Table>, partition: usize, job: &RewriteJob<'_>) -> Result<bool> {
+        if (MovedRows { table: table.id, partition, segments: &job.segments, through: job.through }).are_pinned(&self.catalog()) {
+            return Ok(false);
+        }
+        let (written, forward) = job.write(self, table, partition)?;
+        staging::wait(self, written.iter().map(|stored| &stored.segment))?;
         let (forward, began, _waits) = (Arc::new(forward), Instant::now(), stoa_scheduler::blocking());
         loop {
             match self.commit_rewrite(table, &written, &forward) {
@@ -66,7 +124,7 @@ impl Database {
     }
 
     /// Writes the live rows of the sources as sorted segments.
-    fn write_sources(&self, table: &Table, partition: usize, ids: &[u64], through: u64) -> Result<(Vec<Arc<Segment>>, Forward)> {
+    fn write_sources(&self, table: &Table, partition: usize, ids: &[u64], through: u64) -> Result<(Vec<Stored>, Forward)> {
         let part = &table.partitions[partition];
         let inputs: Vec<&Stored> = part.segments.iter().filter(|stored| ids.contains(&stored.segment.id())).collect();
         let (sources, mut memory) = list_sources(part, &inputs, through)?;
@@ -89,7 +147,7 @@ impl Database {
             };
             for run in &runs {
                 let (segments, offsets) = self.write_segments(table, partition, &slices(&columns, run), purpose)?;
-                written.extend(segments);
+                written.extend(segments.into_iter().map(|segment| Stored { segment, deleted: None }));
                 starts.extend(offsets.iter().map(|offset| done + run.start + offset));
             }
             if let Some(order) = order {
@@ -98,12 +156,12 @@ impl Database {
             }
             done += rows;
         }
-        let segments = written.iter().map(|segment| segment.id()).collect();
+        let segments = written.iter().map(|stored| stored.segment.id()).collect();
         Ok((written, Forward { table: table.id, partition, sources, destination, segments, starts }))
     }
 
     /// Fails with [`Error::Conflict`] while a prepared transaction pins the sources.
-    fn commit_rewrite(self: &Arc<Self>, table: &Table, written: &[Arc<Segment>], forward: &Arc<Forward>) -> Result<bool> {
+    fn commit_rewrite(self: &Arc<Self>, table: &Table, written: &[Stored], forward: &Arc<Forward>) -> Result<bool> {
         let removed: Vec<u64> = forward.sources.segments.iter().map(|source| source.id).collect();
         let before: &Partition = &table.partitions[forward.partition];
         let mut gone: Vec<Arc<Segment>> = Vec::new();
@@ -117,15 +175,14 @@ impl Database {
             let pinned = || Error::Conflict("a prepared transaction deletes rows that are being moved".into());
             let moved = MovedRows { table, partition, segments: &removed, through };
             let mut changes = moved.forward_prepared(&head.catalog, forward).ok_or_else(pinned)?;
-            let mut deleted = vec![RoaringBitmap::new(); written.len()];
+            let mut segments = Vec::from_iter(written.iter().map(SegmentEntry::of_stored));
             for place in deleted_meanwhile(before, now, &removed, forward.sources.memory) {
                 if let Some(Some(RowLocation::Segment { id, row })) = forward.find(forward.table, forward.partition, place)
                     && let Some(at) = forward.segments.iter().position(|segment| *segment == id)
                 {
-                    deleted[at].insert(row);
+                    segments[at].deleted.insert(row);
                 }
             }
-            let segments = written.iter().zip(deleted).map(|(segment, deleted)| SegmentEntry::of(segment, deleted)).collect();
             gone = now.segments.iter().map(|s| Arc::clone(&s.segment)).filter(|s| removed.contains(&s.id())).collect();
             changes.insert(0, Change::Rewrite { table, partition, through, removed: removed.clone(), segments });
             if changes.len() > 1 && encode_changes(&changes, self.options.record_bytes).is_err() {
@@ -139,97 +196,9 @@ impl Database {
             self.prune_forwards(head);
         })?;
         if moved {
-            gone.iter().for_each(|segment| segment.set_delete_on_drop(true));
+            retire(&self.catalog(), &gone);
         }
         Ok(moved)
-    }
-
-    /// Writes rows as segments, durable when this returns. Their files are deleted on drop unless they are committed. Also
-    /// returns the first row of each.
-    pub(super) fn write_segments(
-        &self,
-        table: &Table,
-        partition: usize,
-        columns: &[ArrayRef],
-        purpose: Purpose,
-    ) -> Result<(Vec<Arc<Segment>>, Vec<usize>)> {
-        let pieces = pieces(columns, self.options.segment_rows.min(MAX_SEGMENT_ROWS), self.options.segment_bytes);
-        let mut segments = Vec::with_capacity(pieces.len());
-        for rows in &pieces {
-            let place = self.new_segment(table.id, partition)?;
-            let built = self.build_segment(&table.def, place, &slices(columns, rows), purpose);
-            let (segment, file) = built.map_err(|error| self.explain_write_error(error))?;
-            if self.options.fsync {
-                file.sync().map_err(io_error(segment.path()))?;
-            }
-            segments.push(segment);
-        }
-        if self.options.fsync && !segments.is_empty() {
-            self.sync_partition(table.id, partition).map_err(|error| self.explain_write_error(error))?;
-        }
-        Ok((segments, pieces.iter().map(|rows| rows.start).collect()))
-    }
-
-    /// Makes an I/O error retryable if this copy is no longer the master: a move may have deleted its folder.
-    pub(crate) fn explain_write_error(&self, error: Error) -> Error {
-        match error {
-            Error::Io { .. } => self.check_master(&self.head.lock()).err().unwrap_or(error),
-            other => other,
-        }
-    }
-
-    /// The id and path of a new segment, whose folder exists.
-    pub(crate) fn new_segment(&self, table: u64, partition: usize) -> Result<(u64, Claim)> {
-        // A former master must not use the IDs of its successor, or recreate its folder after a move.
-        let head = self.head.lock();
-        self.check_master(&head)?;
-        let id = self.next_segment_id.fetch_add(1, Ordering::Relaxed);
-        let claim = self.files.claims.claim(self.files.segment_path(table, partition, id));
-        drop(head);
-        if id >= SEGMENTS {
-            // Its row addresses would collide with others.
-            let what = format!("{} has exhausted its {SEGMENTS} segment IDs", self.root().display());
-            return Err(Error::Invalid(format!("{what}: load its tables into a new data directory")));
-        }
-        let folder = self.files.partition_folder(table, partition);
-        self.files.disk.create_folder(&folder).map_err(io_error(&folder))?;
-        Ok((id, claim))
-    }
-
-    /// Writes a segment, whose file is deleted on drop unless it is committed. The file is not synced yet.
-    pub(crate) fn build_segment(
-        &self,
-        def: &Arc<TableDef>,
-        (id, claim): (u64, Claim),
-        columns: &[ArrayRef],
-        purpose: Purpose,
-    ) -> Result<(Arc<Segment>, Box<dyn DiskFile>)> {
-        let disk = &self.files.disk_for(purpose.max(super::headroom::of_rows(def)));
-        let format =
-            SegmentFormat { version: self.writable_version(), always_shred: self.options.eager_maintenance, plain_binary: false };
-        let (path, held) = (claim.path.clone(), claim.hold()?);
-        let built = build_segment(&**disk, &path, &def.columns, columns, format).inspect_err(|_| {
-            let _ = disk.remove(&path);
-        })?;
-        let rows = columns.first().map_or(0, Array::len);
-        let segment = Arc::new(Segment::new(self.files.segment_disk(), id, rows, path, built.written, def, None));
-        drop(held);
-        segment.own_file(claim);
-        self.files.upgrade_to(built.version, self.options.fsync)?;
-        staging::announce(self, &segment);
-        segment.write_indexes(columns);
-        Ok((segment, built.file))
-    }
-
-    /// The highest format version that every possible replica can read.
-    pub(crate) fn writable_version(&self) -> u32 {
-        self.options.clock.as_ref().map_or(crate::FORMAT_VERSION, |clock| clock.shared_version())
-    }
-
-    /// Syncs the folders of a partition, which makes the names of its segments durable.
-    pub(crate) fn sync_partition(&self, table: u64, partition: usize) -> Result<()> {
-        let folders = super::copy::unsynced_folders(self, table, partition);
-        folders.iter().try_for_each(|folder| self.files.disk.sync_folder(folder).map_err(io_error(folder)))
     }
 }
 

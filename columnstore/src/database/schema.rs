@@ -6,7 +6,7 @@ use stoa_schema::names::LocalName;
 
 use super::Database;
 use crate::catalog::Catalog;
-use crate::catalog::segment_changes::removed_segments;
+use crate::catalog::segment_changes::{removed_segments, retire};
 use crate::definition::TableDef;
 use crate::definition::schema_change::{SchemaChange, TableState, TableVersion};
 use crate::log::Change;
@@ -96,7 +96,7 @@ impl Database {
             let removed: Vec<_> = changes.iter().flat_map(|change| removed_segments(&head.catalog, change)).collect();
             Ok((changes, removed))
         })?;
-        removed.iter().for_each(|segment| segment.set_delete_on_drop(true));
+        retire(&self.catalog(), &removed);
         Ok(())
     }
 }

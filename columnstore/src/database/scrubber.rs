@@ -85,7 +85,7 @@ impl Scrubber {
             }
             if self.rate > 0 && Instant::now() >= next_search {
                 let all = node.directories();
-                let files: usize = all.iter().map(|database| database.catalog().segments().count()).sum();
+                let files: usize = all.iter().map(|database| database.catalog().segment_files().count()).sum();
                 next_search = Instant::now() + SEARCH_INTERVAL.0.min(self.interval) + SEARCH_INTERVAL.1 * files as u32;
                 due = self.due(&all, &mut logs);
             }
@@ -110,7 +110,7 @@ impl Scrubber {
             if logs.get(database.root()).is_none_or(|(at, stamps)| self.is_log_due(database, at.elapsed(), stamps)) {
                 due.push(((false, random.hash_one(database.root())), Due::Log(Arc::downgrade(database))));
             }
-            for segment in database.catalog().segments().filter(|segment| !segment.file().is_damaged()) {
+            for segment in database.catalog().segment_files().filter(|segment| !segment.file().is_damaged()) {
                 let (age, changed) = segment.file().last_verification().unwrap_or((self.interval, false));
                 if changed || age >= self.interval || (age >= READ_INTERVAL && segment.file().was_read_within(age)) {
                     let file = Due::Segment(Arc::downgrade(database), Arc::downgrade(segment));
@@ -144,7 +144,7 @@ fn scrub(node: &dyn Scrubbed, file: &Due, logs: &mut VerifiedLogs) -> Option<u64
             if segment.file().verify().is_err() {
                 repair_segment(node, &database.upgrade()?, &segment);
             }
-            Some(segment.bytes_on_disk())
+            Some(segment.fingerprint().length)
         }
         Due::Log(database) => {
             let database = database.upgrade()?;
@@ -173,7 +173,7 @@ fn check_log(node: &dyn Scrubbed, database: &Arc<Database>) {
 
 fn repair(node: &dyn Scrubbed, integrity: &Integrity) {
     for database in node.directories() {
-        for segment in database.catalog().segments().filter(|segment| segment.file().is_damaged()) {
+        for segment in database.catalog().segment_files().filter(|segment| segment.file().is_damaged()) {
             repair_segment(node, &database, segment);
         }
         if integrity.is_damaged(database.root()) {

@@ -59,6 +59,8 @@ pub struct Splitter {
     partitions: Option<usize>,
     /// For each linked segment, by ID, the rows of the second child.
     linked: BTreeMap<u64, RoaringBitmap>,
+    /// The IDs of the linked files, which segments may share.
+    files: BTreeSet<u64>,
     unsynced: BTreeSet<PathBuf>,
 }
 
@@ -77,7 +79,7 @@ impl Splitter {
 
     fn new(parent: Arc<Database>, partitions: Option<usize>, folders: &[PathBuf]) -> Splitter {
         let children = folders.iter().map(|root| Arc::new(Files::new(Arc::clone(&parent.files.disk), root.clone()))).collect();
-        Splitter { parent, children, partitions, linked: BTreeMap::new(), unsynced: BTreeSet::new() }
+        Splitter { parent, children, partitions, linked: BTreeMap::new(), files: BTreeSet::new(), unsynced: BTreeSet::new() }
     }
 
     /// The directory that is split.
@@ -155,13 +157,14 @@ impl Splitter {
         self.sync_folders().map(|()| remaining)
     }
 
-    fn link(&mut self, table: &Table, partition: usize, segment: &Segment) -> Result<()> {
+    fn link(&mut self, table: &Table, partition: usize, segment: &Arc<Segment>) -> Result<()> {
         let read = |column, first, rows| segment.values(column, first, rows, None);
         let second = segment.checked_scan(|| self.second_half(&table.def, segment.rows(), read))?;
+        let parts = Vec::from_iter(segment.parts().filter(|part| self.files.insert(part.id())));
         for child in &self.children {
             let folder = child.partition_folder(table.id, partition);
             child.disk.create_folder(&folder).map_err(io_error(&folder))?;
-            segment.link_to(&*child.disk, &child.segment_path(table.id, partition, segment.id()))?;
+            parts.iter().try_for_each(|part| part.link_to(&*child.disk, &child.segment_path(table.id, partition, part.id())))?;
             self.unsynced.extend(folder.ancestors().take_while(|above| *above != child.root).map(Path::to_path_buf));
         }
         self.linked.insert(segment.id(), second);

@@ -56,7 +56,7 @@ pub(super) fn wait<'a>(database: &Database, segments: impl Iterator<Item = &'a A
 #[must_use]
 pub fn uses_file(database: &Database, name: &str) -> bool {
     let (catalog, path) = (Arc::clone(&database.head.lock().catalog), database.root().join(name));
-    catalog.segments().any(|segment| segment.path() == path)
+    catalog.segment_parts().any(|segment| segment.path() == path)
 }
 
 /// Deletes a received file, or all of them, unless a record has claimed it. Nothing may be writing to it.
@@ -74,7 +74,7 @@ pub fn discard_received(database: &Database, name: Option<&str>) {
     if unclaimed.is_empty() {
         return;
     }
-    for segment in head.catalog.segments() {
+    for segment in head.catalog.segment_parts() {
         unclaimed.remove(segment.path());
     }
     for path in unclaimed.into_iter().flat_map(|path: PathBuf| [path.with_extension("part"), path]) {

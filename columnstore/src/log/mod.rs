@@ -13,9 +13,11 @@
 //! which a later record proves that states the broken one as synced.
 
 mod durable;
+mod inserted_rows;
 pub(crate) mod journal;
 pub(crate) mod last_write;
 mod record;
+mod segment_entry;
 pub(crate) mod sync_time;
 pub(crate) mod verify;
 
@@ -33,9 +35,9 @@ use crate::{Error, MAX_RECORD_BYTES, Result};
 use durable::DurablePrefix;
 use journal::{LastRecord, Member, Run};
 
-pub(crate) use record::{
-    Change, InsertedRows, MAX_LIST_BYTES, SegmentEntry, decode_changes, encode_changes, read_entry, treemap_bytes, write_entry,
-};
+pub(crate) use inserted_rows::{InsertedRows, Updated};
+pub(crate) use record::{Change, MAX_LIST_BYTES, decode_changes, encode_changes, treemap_bytes};
+pub(crate) use segment_entry::{FileEntry, SegmentEntry, read_entry, write_entry};
 
 /// The folder of the log in the data directory.
 pub(crate) const FOLDER: &str = "log";

@@ -2,18 +2,14 @@
 
 use std::sync::Arc;
 
-use arrow::array::ArrayRef;
-use arrow::buffer::Buffer;
-use arrow::ipc::reader::read_record_batch;
 use capnp::message::{Builder, HeapAllocator, ReaderOptions};
-use roaring::{RoaringBitmap, RoaringTreemap};
+use roaring::RoaringTreemap;
 use stoa_schema::log_capnp::{change, outcome, prepared, record};
-use stoa_schema::manifest_capnp::segment_entry;
 
+use super::inserted_rows::InsertedRows;
+use super::segment_entry::{SegmentEntry, read_entry, write_entry};
 use crate::definition::TableDef;
 use crate::definition::codec::{read_definition, write_definition};
-use crate::encoding::{read_rows, write_rows};
-use crate::segment::{FileFingerprint, Segment};
 use crate::{Error, MAX_RECORD_BYTES, Result};
 
 /// Lists of Cap'n Proto, and bytes and texts are such, have fewer than 2^29 elements; a writer of more panics.
@@ -53,88 +49,6 @@ pub(crate) enum Change {
     Forget(Vec<u64>),
 }
 
-/// A segment as the manifest and the log name it.
-#[derive(Clone)]
-pub(crate) struct SegmentEntry {
-    pub(crate) id: u64,
-    pub(crate) rows: usize,
-    pub(crate) written: FileFingerprint,
-    pub(crate) deleted: RoaringBitmap,
-    /// Numbers of the file's columns, where they are not those of the table as it is defined.
-    pub(crate) columns: Option<Arc<[u32]>>,
-    /// The open segment, if it was just written.
-    pub(crate) segment: Option<Arc<Segment>>,
-}
-
-impl SegmentEntry {
-    pub(crate) fn of(segment: &Arc<Segment>, deleted: RoaringBitmap) -> SegmentEntry {
-        let (id, rows, written) = (segment.id(), segment.rows(), segment.fingerprint());
-        let columns = segment.foreign_columns().cloned();
-        SegmentEntry { id, rows, written, deleted, columns, segment: Some(Arc::clone(segment)) }
-    }
-}
-
-/// Rows of canonical columns, with their form in the log.
-#[derive(Clone)]
-pub(crate) struct InsertedRows {
-    /// `None` if they were read from the log.
-    columns: Option<Arc<[ArrayRef]>>,
-    stored: StoredRows,
-}
-
-#[derive(Clone)]
-enum StoredRows {
-    /// As [`write_rows`] writes them.
-    Plain(Arc<[u8]>),
-    /// A record batch of Arrow IPC: its message, and its body. Version 2 of the data directory has these.
-    Ipc { batch: Arc<[u8]>, body: Arc<[u8]> },
-}
-
-impl InsertedRows {
-    /// Encodes rows.
-    pub(crate) fn new(columns: Arc<[ArrayRef]>) -> Result<InsertedRows> {
-        let stored = StoredRows::Plain(write_rows(&columns)?.into());
-        Ok(InsertedRows { columns: Some(columns), stored })
-    }
-
-    /// Rows as a message has them: `rows`, or in earlier versions `batch` and `body`.
-    pub(crate) fn stored(rows: &[u8], batch: &[u8], body: &[u8]) -> InsertedRows {
-        let stored = match rows {
-            [] => StoredRows::Ipc { batch: batch.into(), body: body.into() },
-            rows => StoredRows::Plain(rows.into()),
-        };
-        InsertedRows { columns: None, stored }
-    }
-
-    /// Decodes the rows as columns of a table; `Err` describes the damage.
-    pub(crate) fn columns(&self, def: &TableDef) -> std::result::Result<Arc<[ArrayRef]>, String> {
-        if let Some(columns) = &self.columns {
-            return Ok(Arc::clone(columns));
-        }
-        let unreadable = |e: &dyn std::fmt::Display| format!("rows cannot be read ({e})");
-        let (batch, body) = match &self.stored {
-            StoredRows::Plain(rows) => {
-                let columns = read_rows(def.columns.iter().map(|column| &column.ty), rows);
-                return Ok(columns.map_err(|e| unreadable(&e))?.into());
-            }
-            StoredRows::Ipc { batch, body } => (batch, body),
-        };
-        let message = arrow::ipc::root_as_message(batch).map_err(|e| unreadable(&e))?;
-        let header = message.header_as_record_batch().ok_or("rows cannot be read: the batch is missing")?;
-        let buffer = Buffer::from_slice_ref(&**body);
-        let read = read_record_batch(&buffer, header, def.schema(), &Default::default(), None, &message.version());
-        Ok(read.map_err(|e| unreadable(&e))?.columns().into())
-    }
-
-    /// Bytes of them in a message.
-    fn bytes(&self) -> usize {
-        match &self.stored {
-            StoredRows::Plain(rows) => rows.len(),
-            StoredRows::Ipc { batch, body } => batch.len() + body.len(),
-        }
-    }
-}
-
 /// Encodes changes as a message of at most `most` bytes, none of whose lists is too long.
 ///
 /// # Errors
@@ -165,11 +79,7 @@ pub(crate) fn encode_changes(changes: &[Change], most: usize) -> Result<Vec<u8>>
 /// About the bytes of a change in a message, and not less than those of any list in it.
 fn bytes_of(change: &Change) -> usize {
     const FIXED: usize = 128;
-    let of_segments = |segments: &[SegmentEntry]| -> usize {
-        let entry =
-            |entry: &SegmentEntry| FIXED + entry.deleted.serialized_size() + entry.columns.as_ref().map_or(0, |c| c.len() * 4);
-        segments.iter().map(entry).sum()
-    };
+    let of_segments = |segments: &[SegmentEntry]| segments.iter().map(SegmentEntry::bytes).sum::<usize>();
     let of_definition = |def: &TableDef| {
         let initial = |stored: &crate::definition::alter::StoredColumn| stored.initial.as_ref().map_or(0, |blob| blob.len());
         let columns = def.columns.iter().map(|column| FIXED + column.name.len() + column.sql_type.len()).sum::<usize>();
@@ -222,13 +132,7 @@ fn encode_change(change: &Change, mut to: change::Builder<'_>) {
             let mut insert = to.init_insert();
             insert.set_table(*table);
             insert.set_partition(*partition as u32);
-            match &rows.stored {
-                StoredRows::Plain(rows) => insert.set_rows(rows),
-                StoredRows::Ipc { batch, body } => {
-                    insert.set_batch(batch);
-                    insert.set_body(body);
-                }
-            }
+            rows.write(insert);
         }
         Change::Attach { table, partition, segments } => {
             let mut attach = to.init_attach();
@@ -291,46 +195,6 @@ fn encode_pending(change: &Change, mut to: change::Builder<'_>) {
     }
 }
 
-pub(crate) fn write_entry(from: &SegmentEntry, mut to: segment_entry::Builder<'_>) {
-    to.set_id(from.id);
-    to.set_rows(from.rows as u64);
-    to.set_length(from.written.length);
-    to.set_footer_checksum(from.written.footer_checksum);
-    if !from.deleted.is_empty() {
-        to.set_deleted(&bitmap_bytes(&from.deleted));
-    }
-    if let Some(numbers) = &from.columns {
-        let mut columns = to.init_columns(numbers.len() as u32);
-        numbers.iter().enumerate().for_each(|(i, number)| columns.set(i as u32, *number));
-    }
-}
-
-/// The outer error is the message's, the inner one the content's.
-pub(crate) fn read_entry(from: segment_entry::Reader<'_>) -> capnp::Result<std::result::Result<SegmentEntry, String>> {
-    let rows = from.get_rows() as usize;
-    if rows == 0 || rows > crate::MAX_SEGMENT_ROWS {
-        return Ok(Err(format!("segment {} has {rows} rows", from.get_id())));
-    }
-    let deleted = match from.get_deleted()? {
-        [] => RoaringBitmap::new(),
-        bytes => match RoaringBitmap::deserialize_from(bytes) {
-            Ok(deleted) if deleted.max().is_none_or(|last| (last as usize) < rows) => deleted,
-            _ => return Ok(Err(format!("the deleted rows of segment {} cannot be read", from.get_id()))),
-        },
-    };
-    let written = FileFingerprint { length: from.get_length(), footer_checksum: from.get_footer_checksum() };
-    let columns: Vec<u32> = from.get_columns()?.iter().collect();
-    let columns = (!columns.is_empty()).then(|| columns.into());
-    Ok(Ok(SegmentEntry { id: from.get_id(), rows, written, deleted, columns, segment: None }))
-}
-
-fn bitmap_bytes(bitmap: &RoaringBitmap) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(bitmap.serialized_size());
-    // Writing to memory does not fail.
-    let _ = bitmap.serialize_into(&mut bytes);
-    bytes
-}
-
 pub(crate) fn treemap_bytes(bitmap: &RoaringTreemap) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(bitmap.serialized_size());
     // Writing to memory does not fail.
@@ -368,8 +232,7 @@ fn decode_change(from: change::Reader<'_>) -> capnp::Result<std::result::Result<
         change::Insert(rows) => {
             let rows = rows?;
             let (table, partition) = (rows.get_table(), rows.get_partition() as usize);
-            let rows = InsertedRows::stored(rows.get_rows()?, rows.get_batch()?, rows.get_body()?);
-            Change::Insert { table, partition, rows }
+            Change::Insert { table, partition, rows: InsertedRows::read(rows)? }
         }
         change::Attach(attach) => {
             let attach = attach?;

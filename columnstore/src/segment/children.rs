@@ -61,7 +61,8 @@ impl Segment {
     }
 
     fn shared(&self, ordinal: usize, path: &[usize]) -> Result<Shared<'_>> {
-        let at = match self.place(ordinal) {
+        let part = self.owner(ordinal);
+        let at = match part.place(ordinal) {
             Ok(at) => at,
             Err(slot) => {
                 let child = path.iter().try_fold(self.on_heap(ordinal, slot)?, |parent, at| parent.children.get(*at));
@@ -69,9 +70,9 @@ impl Segment {
             }
         };
         let footer = self.child_footer(ordinal, path)?;
-        let opened = self.stored.opened()?;
-        let read = |opened| self.column_of(opened, footer, at, ordinal, path).map(|(column, slot)| Shared::Cached(column, slot));
-        read(opened).or_else(|error| read(self.stored.recover(Some(opened), error)?))
+        let opened = part.stored.opened()?;
+        let read = |opened| part.column_of(opened, footer, at, ordinal, path).map(|(column, slot)| Shared::Cached(column, slot));
+        read(opened).or_else(|error| read(part.stored.recover(Some(opened), error)?))
     }
 
     /// The number of children at a path.

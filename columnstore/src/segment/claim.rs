@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
 use parking_lot::{Mutex, RwLock, RwLockReadGuard};
@@ -69,6 +70,7 @@ impl Segment {
     /// Makes a new segment the owner of its file, which is deleted on drop unless it is committed.
     pub(crate) fn own_file(&self, claim: Claim) {
         self.stored.claim.get_or_init(|| claim);
+        self.stored.is_new.store(true, Ordering::Relaxed);
         self.set_delete_on_drop(true);
     }
 }

@@ -72,6 +72,7 @@ impl<'a> IndexReader<'a> {
             Some((values, ordered_column(&segment.def, ordinal).collation))
         };
         let columns = key.get(..used)?.iter().map(column).collect::<Option<_>>()?;
+        let segment = segment.index_part(key);
         let (owner, search) = segment.search_ordered(key)?;
         Some(IndexReader { segment, owner, search, columns: KeyColumns { columns, collated: String::new() } })
     }

@@ -167,7 +167,8 @@ impl Segment {
 
     /// Those that are files.
     fn index_files(&self) -> BTreeMap<u64, (IndexKind, &[u32])> {
-        if self.stores_indexes() { self.defined_indexes().collect() } else { BTreeMap::new() }
+        let own = self.defined_indexes().filter(|(_, (_, columns))| self.stores_index_on(columns));
+        if self.stores_indexes() { own.collect() } else { BTreeMap::new() }
     }
 
     /// The owners of the legacy files that it may have.
@@ -208,8 +209,9 @@ impl Segment {
             probes.sort_unstable();
             index.probe(&probes, most).map(Some)
         };
+        let part = self.index_part(columns);
         let found = match may_build {
-            false => self.stored.probe_index(self.index_owner(columns), probe)?,
+            false => part.stored.probe_index(part.index_owner(columns), probe)?,
             true => self.with_index(IndexKind::Equality, columns, probe).ok()?,
         };
         let mut rows: Vec<u32> = found.filter(|found| found.len() <= most)?.into_iter().map(|(_, row)| row).collect();
@@ -225,6 +227,9 @@ impl Segment {
         columns: &[u32],
         probe: impl Fn(&SegmentIndex) -> std::result::Result<T, Damaged>,
     ) -> Result<T> {
+        if !self.stores_index_on(columns) && !self.bases().is_empty() {
+            return self.index_part(columns).with_index(kind, columns, probe);
+        }
         let (stored, owner) = (&self.stored, self.owner_of(kind, columns));
         let invalid = |Damaged| corrupt(self.path(), "an index was damaged in memory");
         if self.rows() < MIN_FILE_ROWS && !self.is_in_memory() {
@@ -286,10 +291,10 @@ impl Segment {
     pub(crate) fn checked_scan<T>(&self, scan: impl FnOnce() -> Result<T>) -> Result<T> {
         let _hold = self.hold();
         let (began, since) = (ticks(), failed());
-        self.stored.begin_scan(began);
+        self.files().for_each(|file| file.begin_scan(began));
         let result = scan();
-        self.stored.verify_mappings();
-        self.stored.check_scan(began, since)?;
+        self.files().for_each(StoredSegment::verify_mappings);
+        self.files().try_for_each(|file| file.check_scan(began, since))?;
         result
     }
 
@@ -363,7 +368,8 @@ impl Segment {
     /// The size of the index files that begin with a column.
     pub(crate) fn index_file_bytes(&self, ordinal: usize) -> u64 {
         let files = self.index_files().into_iter().filter(|(_, (_, columns))| columns.first() == Some(&(ordinal as u32)));
-        files.filter_map(|(owner, _)| self.index_length(owner)).sum()
+        let of_bases = self.bases().iter().map(|base| base.index_file_bytes(ordinal));
+        files.filter_map(|(owner, _)| self.index_length(owner)).chain(of_bases).sum()
     }
 
     /// Verifies the index files and rebuilds the damaged ones. Returns what was wrong.

@@ -1,4 +1,4 @@
-//! A segment: up to 2^20 rows of a partition in one immutable file, read through a memory map. Rows that are not in a file yet are
+//! A segment: up to 2^20 rows of a partition in immutable files, usually one, read through memory maps. Rows that are not in a file yet are
 //! read as a segment too, whose bytes are in memory.
 
 mod aligned;
@@ -18,6 +18,7 @@ mod json;
 mod new_file;
 mod opened;
 mod page_repair;
+mod patched;
 mod rows;
 mod sketch;
 pub(crate) mod sort;
@@ -42,7 +43,8 @@ use crate::{Error, Predicate, Result};
 use footer::ColumnFooter;
 use heap_column::HeapColumn;
 use opened::{ColumnSlot, Opened};
-use stored::{SegmentSource, StoredSegment};
+use patched::Sharing;
+use stored::SegmentSource;
 
 pub(crate) use crate::options::integrity::FileFingerprint;
 pub(crate) use build::{SegmentFormat, build_segment};
@@ -57,7 +59,7 @@ pub(crate) use state_file::NewState;
 pub use state_file::ViewState;
 pub(crate) use states::StateFolder;
 pub use stored::VerifiedFile;
-pub(crate) use stored::{SegmentDisk, check_fingerprint};
+pub(crate) use stored::{SegmentDisk, StoredSegment, check_fingerprint};
 
 /// A segment of a table. Its file is opened when first needed, each column is checked when first used.
 pub struct Segment {
@@ -69,6 +71,7 @@ pub struct Segment {
     places: Vec<ColumnPlace>,
     /// The rows, if it has no file.
     memory: Option<Arc<IndexedRows>>,
+    sharing: Sharing,
 }
 
 /// Where a column of a table is in a segment.
@@ -140,11 +143,20 @@ impl Segment {
             None => ColumnPlace::Heap(OnceLock::new()),
         };
         let places = foreign.iter().flat_map(|numbers| wanted.iter().map(|wanted| place(numbers, wanted))).collect();
-        Segment { stored, def: Arc::clone(def), foreign, places, memory: None }
+        Segment { stored, def: Arc::clone(def), foreign, places, memory: None, sharing: Sharing::Whole }
     }
 
     /// The same segment, read through an altered definition of its table.
     pub(crate) fn altered(&self, def: &Arc<TableDef>) -> Segment {
+        let own = self.own_file_as(def);
+        match self.patched_at() {
+            Some(since) => own.with_bases(self.bases().iter().map(Arc::as_ref), since),
+            None => own,
+        }
+    }
+
+    /// The same without its bases.
+    fn own_file_as(&self, def: &Arc<TableDef>) -> Segment {
         let numbers = self.foreign.clone().unwrap_or_else(|| self.def.column_numbers().into());
         Segment::through(Arc::clone(&self.stored), def, Some(numbers))
     }
@@ -176,16 +188,16 @@ impl Segment {
         self.def.columns.len()
     }
 
-    /// Its file.
+    /// Its file. After an update of some columns, that has only these.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.stored.path
     }
 
-    /// Size of its file.
+    /// Size of its files.
     #[must_use]
     pub fn bytes_on_disk(&self) -> u64 {
-        self.stored.written.length
+        self.files().map(|file| file.written.length).fold(0, u64::wrapping_add)
     }
 
     pub(crate) fn fingerprint(&self) -> FileFingerprint {
@@ -229,11 +241,12 @@ impl Segment {
     #[must_use]
     pub fn is_ready(&self, ordinal: usize) -> bool {
         const QUICKLY_ENCODED: usize = 4 * crate::BLOCK_ROWS;
+        let part = self.owner(ordinal);
         let opened = |at: usize| {
-            let opened = self.stored.current().filter(|opened| !opened.is_changed(at))?;
+            let opened = part.stored.current().filter(|opened| !opened.is_changed(at))?;
             Some(opened.columns.get(at)?.of_type(opened.footers.get(at)?, &self.def.columns.get(ordinal)?.ty))
         };
-        match self.place(ordinal) {
+        match part.place(ordinal) {
             Ok(at) => opened(at).is_some_and(|slot| slot.column.is_present()),
             Err(slot) => self.memory.is_none() || self.rows() <= QUICKLY_ENCODED || slot.get().is_some(),
         }
@@ -242,7 +255,7 @@ impl Segment {
     /// Checks the file for changes before a point query, unless that was just done. Returns whether it has always been intact.
     #[must_use]
     pub fn begin_lookup(&self) -> bool {
-        self.stored.begin_lookup()
+        self.files().fold(true, |is_intact, file| file.begin_lookup() & is_intact)
     }
 
     /// Where in the file a column is, or its slot on the heap.
@@ -278,7 +291,10 @@ impl Segment {
     }
 
     fn column_error(&self, ordinal: usize, what: &str) -> Error {
-        corrupt(self.path(), &format!("column '{}': {what}", self.def.columns.get(ordinal).map_or("", |c| &c.name)))
+        corrupt(
+            self.owner(ordinal).path(),
+            &format!("column '{}': {what}", self.def.columns.get(ordinal).map_or("", |c| &c.name)),
+        )
     }
 
     /// The zone map of a column, without touching the column's bytes.
@@ -353,7 +369,7 @@ impl Segment {
     pub(crate) fn value_counts(&self, ordinal: usize) -> Result<(Sketch, Frequent)> {
         let (Some(memory), Err(slot)) = (&self.memory, self.place(ordinal)) else {
             let footer = self.footer(ordinal)?;
-            let sketch = footer.sketch.read(self.stored.current().map_or(&[], |opened| opened.file.footer()));
+            let sketch = footer.sketch.read(self.owner(ordinal).stored.current().map_or(&[], |opened| opened.file.footer()));
             return Ok((sketch.ok_or_else(|| self.column_error(ordinal, "its sketch is damaged"))?, footer.frequent));
         };
         let (sketch, frequent) = self.on_heap(ordinal, slot)?.counts.get_or_init(|| {
@@ -370,11 +386,12 @@ impl Segment {
     }
 
     fn footer(&self, ordinal: usize) -> Result<&ColumnFooter> {
-        let at = match self.place(ordinal) {
+        let part = self.owner(ordinal);
+        let at = match part.place(ordinal) {
             Ok(at) => at,
             Err(slot) => return Ok(&self.on_heap(ordinal, slot)?.footer),
         };
-        let (footer, column) = (self.stored.opened()?.footers.get(at), self.def.columns.get(ordinal));
+        let (footer, column) = (part.stored.opened()?.footers.get(at), self.def.columns.get(ordinal));
         let (Some(footer), Some(column)) = (footer, column) else { return Err(self.no_column(ordinal)) };
         if !self.def.layout.can_read(&footer.ty, &column.ty) {
             return Err(self.column_error(ordinal, &format!("it has type {} instead of {}", footer.ty, column.ty)));
@@ -391,24 +408,25 @@ impl Segment {
         columns.iter().map(|column| self.values(*column as usize, 0, self.rows(), None)).collect()
     }
 
-    /// Checks the file's ends and every column's bytes against their checksums, without repairing it.
+    /// Checks the ends of its own file and every column's bytes against their checksums, without repairing it.
     pub(crate) fn verify(&self) -> Result<()> {
         let opened = self.stored.opened_without_repair()?;
-        (0..self.def.columns.len()).try_for_each(|ordinal| {
+        (0..self.def.columns.len()).filter(|ordinal| self.place(*ordinal).is_ok()).try_for_each(|ordinal| {
             let footer = self.footer(ordinal)?;
-            let checked = self.place(ordinal).map_or(Ok(()), |_| opened.check_column(footer));
+            let checked = opened.check_column(footer);
             opened.file.check(self.path(), &footer.extent())?;
             checked.map_err(|what| self.column_error(ordinal, &what))
         })
     }
 
-    /// The format version that its file requires.
+    /// The format version that it requires.
     pub(crate) fn version(&self) -> Result<u32> {
-        Ok(self.stored.opened()?.version())
+        if self.bases().is_empty() { Ok(self.stored.opened()?.version()) } else { Ok(crate::version::VERSION_5) }
     }
 
-    /// Sets whether the file is deleted with the last user of the segment: until its commit, and after its table was dropped.
+    /// Sets whether its own file is deleted with the last user of the segment: until its commit, and after its table was dropped.
     pub(crate) fn set_delete_on_drop(&self, delete_on_drop: bool) {
         self.stored.delete_on_drop.store(delete_on_drop, Ordering::Relaxed);
+        self.stored.is_new.fetch_and(delete_on_drop, Ordering::Relaxed);
     }
 }

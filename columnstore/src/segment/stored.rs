@@ -65,6 +65,8 @@ pub(crate) struct StoredSegment {
     pub(super) state_failures: StateFailures,
     /// Deletes the file when this is dropped: it is not committed, or its table was dropped.
     pub(super) delete_on_drop: AtomicBool,
+    pub(super) is_new: AtomicBool,
+    pub(super) is_shared: AtomicBool,
     pub(super) claim: OnceLock<Claim>,
     health: Health,
 }
@@ -159,6 +161,8 @@ impl StoredSegment {
             states,
             state_failures,
             delete_on_drop,
+            is_new: AtomicBool::new(false),
+            is_shared: AtomicBool::new(false),
             claim: OnceLock::new(),
             cached: Group::default(),
             health,

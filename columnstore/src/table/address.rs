@@ -56,6 +56,12 @@ pub fn partition_of_address(address: u64) -> u32 {
     RowLocation::of(address).0
 }
 
+/// A number that the rows of one segment share, and no other row has.
+#[must_use]
+pub fn segment_of_address(address: u64) -> u64 {
+    address >> ROW_BITS
+}
+
 /// The address of the same place in partition `ordinal`: each data directory counts its own partitions.
 #[must_use]
 pub fn address_in_partition(address: u64, ordinal: u32) -> u64 {

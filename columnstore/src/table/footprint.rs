@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use roaring::RoaringTreemap;
 
 use super::Table;
-use super::committed_rows::visit_rows;
+use super::by_address::visit_rows;
 use crate::Reads;
 use crate::definition::TableDef;
 use crate::index::key_index::has_key;

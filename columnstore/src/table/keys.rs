@@ -167,7 +167,7 @@ impl SoughtKeys {
 
     /// Pairs of a sought row and a row with the same leading value, in a sorted column whose blocks begin with `firsts`.
     fn search_sorted(&self, segment: &Segment, column: u32, firsts: &[i64]) -> Result<Vec<(u32, u32)>> {
-        segment.file().begin_lookup();
+        let _ = segment.begin_lookup();
         let all = self.by_value.get_or_init(|| self.sorted(as_integers(&self.columns[0]).iter().flatten()));
         let (mut sought, mut block, mut found) = (&all[..], 0, Vec::new());
         while block < firsts.len() {
@@ -245,7 +245,7 @@ pub(crate) fn read_rows(segment: &Segment, columns: &[u32], rows: &[u32]) -> Res
         let places = rows.iter().map(|row| ascending.partition_point(|other| other < row) as u32).collect();
         return taken(&read_rows(segment, columns, &ascending)?, places);
     }
-    segment.file().begin_lookup();
+    let _ = segment.begin_lookup();
     if let [row] = rows
         && columns.iter().all(|column| segment.is_scalar(*column as usize))
     {

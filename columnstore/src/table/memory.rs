@@ -15,6 +15,7 @@ use arrow::compute::filter;
 use roaring::{RoaringBitmap, RoaringTreemap};
 use stoa_types::KeyColumn;
 
+use super::base_row::{BaseRow, BaseRows};
 use crate::Result;
 use crate::definition::TableDef;
 use crate::index::key_index::KeyIndex;
@@ -56,17 +57,18 @@ pub(crate) struct Run {
     bytes: usize,
     /// Bytes of its values.
     size: usize,
+    bases: BaseRows,
     segment: OnceLock<Arc<Segment>>,
     indexed: Arc<IndexedRows>,
 }
 
 impl Run {
-    fn new(first: u64, columns: Arc<[ArrayRef]>) -> Run {
+    fn new(first: u64, columns: Arc<[ArrayRef]>, bases: BaseRows) -> Run {
         let rows = columns.first().map_or(0, Array::len);
         let bytes = if first < super::OWN_ROWS { columns.iter().map(Array::get_array_memory_size).sum() } else { 0 };
         let size = row_bytes(&columns, None);
         let indexed = Arc::new(IndexedRows::new(Arc::clone(&columns)));
-        Run { first, rows, columns, bytes, size, segment: OnceLock::new(), indexed }
+        Run { first, rows, columns, bytes, size, bases, segment: OnceLock::new(), indexed }
     }
 
     /// The run as a segment.
@@ -81,10 +83,10 @@ impl Run {
 
     /// Runs that follow each other as one, with the indexes that the first one has.
     fn joined(runs: &[Arc<Run>]) -> Result<Run> {
-        let Some(oldest) = runs.first() else { return Ok(Run::new(0, Arc::new([]))) };
+        let Some(oldest) = runs.first() else { return Ok(Run::new(0, Arc::new([]), vec![])) };
         let column = |i: usize| join(&runs.iter().map(|run| run.columns[i].as_ref()).collect::<Vec<_>>());
         let columns = (0..oldest.columns.len()).map(column).collect::<Result<Vec<_>>>()?;
-        let joined = Run::new(oldest.first, columns.into());
+        let joined = Run::new(oldest.first, columns.into(), runs.iter().flat_map(|run| &run.bases).cloned().collect());
         for key in oldest.indexed.keys() {
             let units: Vec<_> =
                 runs.iter().map(|run| ((run.first - oldest.first) as u32, run.indexed.index(key.iter().copied()))).collect();
@@ -172,6 +174,17 @@ impl MemoryRows {
         self.locate(number).is_some_and(|(at, row)| self.deleted[at].as_ref().is_none_or(|rows| !rows.contains(row)))
     }
 
+    /// The rows that have a base, deleted ones included, by number.
+    pub(crate) fn bases(&self) -> impl Iterator<Item = &(u64, BaseRow)> {
+        self.runs.iter().flat_map(|run| &run.bases)
+    }
+
+    /// The base of the row with a number.
+    pub(crate) fn base(&self, number: u64) -> Option<&BaseRow> {
+        let bases = &self.runs[self.locate(number)?.0].bases;
+        Some(&bases[bases.binary_search_by_key(&number, |(number, _)| *number).ok()?].1)
+    }
+
     /// The deleted rows of one of its runs, by their position in it.
     pub(crate) fn deleted_of(&self, run: &Run) -> Option<Arc<RoaringBitmap>> {
         self.deleted[self.locate(run.first)?.0].clone()
@@ -186,7 +199,13 @@ impl MemoryRows {
 
     /// Adds rows at the end.
     pub(crate) fn push(&mut self, columns: Arc<[ArrayRef]>) -> Result<()> {
-        let run = Run::new(self.next(), columns);
+        self.push_versions(columns, vec![])
+    }
+
+    /// The same with the bases of some of them, by position.
+    pub(crate) fn push_versions(&mut self, columns: Arc<[ArrayRef]>, mut bases: BaseRows) -> Result<()> {
+        bases.iter_mut().for_each(|(position, _)| *position += self.next());
+        let run = Run::new(self.next(), columns, bases);
         if run.rows == 0 {
             return Ok(());
         }
@@ -231,7 +250,7 @@ impl MemoryRows {
 
     /// The same rows with other columns, which `columns` gives.
     pub(crate) fn altered(&self, columns: impl Fn(&[ArrayRef]) -> Result<Vec<ArrayRef>>) -> Result<MemoryRows> {
-        let altered = |run: &Arc<Run>| Ok(Arc::new(Run::new(run.first, columns(&run.columns)?.into())));
+        let altered = |run: &Arc<Run>| Ok(Arc::new(Run::new(run.first, columns(&run.columns)?.into(), run.bases.clone())));
         let runs = self.runs.iter().map(altered).collect::<Result<Vec<_>>>()?;
         Ok(MemoryRows { bytes: runs.iter().map(|run| run.bytes).sum(), runs: Arc::new(runs), ..self.clone() })
     }
@@ -254,7 +273,8 @@ impl MemoryRows {
         self.first = through;
         if let Some(run) = self.runs.first().filter(|run| run.first < through) {
             let skip = (through - run.first) as usize;
-            let rest = Run::new(through, run.columns.iter().map(|c| c.slice(skip, run.rows - skip)).collect());
+            let bases = run.bases.iter().filter(|(number, _)| *number >= through).cloned().collect();
+            let rest = Run::new(through, run.columns.iter().map(|c| c.slice(skip, run.rows - skip)).collect(), bases);
             let deleted = self.deleted_within(0, &rest);
             self.replace(..1, Some((rest, deleted)));
         }

@@ -1,8 +1,9 @@
 //! Tables as immutable snapshots: a query sees the rows that were committed when it started.
 
 pub(crate) mod address;
+pub(crate) mod base_row;
 pub(crate) mod bounds;
-pub(crate) mod committed_rows;
+pub(crate) mod by_address;
 pub(crate) mod footprint;
 pub(crate) mod key_conflict;
 pub(crate) mod keys;
@@ -14,6 +15,7 @@ pub(crate) mod reads;
 pub(crate) mod row_set;
 pub(crate) mod statistics;
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
 use arrow::array::{ArrayRef, RecordBatch};
@@ -91,6 +93,22 @@ impl Stored {
         self.deleted.as_ref().is_some_and(|deleted| deleted.contains(row))
     }
 
+    /// The positions of the rows that are not deleted.
+    pub(crate) fn live(&self) -> RoaringBitmap {
+        let mut live = RoaringBitmap::new();
+        live.insert_range(0..self.segment.rows() as u32);
+        self.deleted.iter().for_each(|deleted| live -= &**deleted);
+        live
+    }
+
+    /// A segment in which only these rows are not deleted.
+    pub(crate) fn with_live(segment: Arc<Segment>, live: RoaringBitmap) -> Stored {
+        let inverse = Stored::new(segment, live);
+        let mut deleted = inverse.live();
+        deleted.optimize();
+        Stored::new(inverse.segment, deleted)
+    }
+
     /// Rows that are deleted.
     #[must_use]
     pub fn deleted_rows(&self) -> u64 {
@@ -102,6 +120,12 @@ impl Stored {
     pub fn rows(&self) -> u64 {
         self.segment.rows() as u64 - self.deleted_rows()
     }
+}
+
+/// A part for each file of some segments.
+pub(crate) fn distinct_files<'a>(segments: impl Iterator<Item = &'a Arc<Segment>>) -> impl Iterator<Item = &'a Arc<Segment>> {
+    let mut seen = BTreeSet::new();
+    segments.flat_map(Segment::parts).filter(move |part| !part.file().is_shared() || seen.insert(part.id()))
 }
 
 impl Default for Partition {
@@ -296,7 +320,7 @@ impl Table {
     /// Size of the segment files.
     #[must_use]
     pub fn bytes_on_disk(&self) -> u64 {
-        self.segments().map(|s| s.bytes_on_disk()).sum()
+        distinct_files(self.segments()).map(|part| part.fingerprint().length).sum()
     }
 
     /// Statistics for the optimizer, put together from the segments' footers on first use.
@@ -318,14 +342,23 @@ impl Partition {
         self.memory.live_runs().chain(self.own.live_runs())
     }
 
+    /// The segment with an ID.
+    pub(crate) fn stored(&self, id: u64) -> Option<&Stored> {
+        self.segments.iter().find(|stored| stored.segment.id() == id)
+    }
+
+    /// Any part of a segment that has the file with an ID.
+    pub(crate) fn file(&self, id: u64) -> Option<&Arc<Segment>> {
+        self.segments.iter().flat_map(|stored| stored.segment.parts()).find(|part| part.id() == id)
+    }
+
     /// Whether a row is here and not deleted.
     pub(crate) fn is_live(&self, place: RowLocation) -> bool {
         match place {
             RowLocation::Memory(number) if number >= OWN_ROWS => self.own.is_live(number),
             RowLocation::Memory(number) => self.memory.is_live(number),
             RowLocation::Segment { id, row } => {
-                let stored = self.segments.iter().find(|s| s.segment.id() == id);
-                stored.is_some_and(|s| (row as usize) < s.segment.rows() && !s.is_deleted(row))
+                self.stored(id).is_some_and(|s| (row as usize) < s.segment.rows() && !s.is_deleted(row))
             }
         }
     }

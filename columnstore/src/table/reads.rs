@@ -64,7 +64,7 @@ impl Reads {
             return;
         }
         let began = ticks();
-        table.segments().for_each(|segment| segment.file().begin_scan(began));
+        table.segments().flat_map(|segment| segment.files()).for_each(|file| file.begin_scan(began));
         tables.all.push((Arc::clone(table), Some(began)));
         tables.scans_checked = None;
     }
@@ -92,7 +92,7 @@ impl Reads {
         let now = tables.all.iter().any(|(_, began)| began.is_some()).then(ticks);
         let due = now.filter(|now| last || tables.scans_checked.is_none_or(|(known, due)| known != failed || *now >= due));
         for (table, began) in &tables.all {
-            let mut files = table.segments().map(|segment| segment.file());
+            let mut files = table.segments().flat_map(|segment| segment.files());
             match began {
                 Some(began) if due.is_some() => {
                     files.try_for_each(|file| file.check_scan(*began, self.since))?;

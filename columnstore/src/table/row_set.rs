@@ -15,6 +15,8 @@ use crate::{Error, MAX_SEGMENT_ROWS, Result};
 const ROW_MASK: u32 = MAX_SEGMENT_ROWS as u32 - 1;
 /// Up to this many rows are cheaper to copy one by one than by container.
 const FEW_ROWS: u64 = 64;
+/// Fewer consecutive rows are added one by one.
+const MIN_RANGE_ROWS: usize = 16;
 
 /// A set of row addresses. It takes about one bit per row of the segments that it touches at most, and a few bytes per range.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -59,6 +61,18 @@ impl RowSet {
     /// Adds the rows of another set.
     pub fn add(&mut self, other: &RowSet) {
         self.0 |= &other.0;
+    }
+
+    /// Adds addresses. Consecutive ones, as a scan yields them, are added as ranges.
+    #[doc(hidden)]
+    pub fn add_all(&mut self, addresses: &[u64]) {
+        for run in addresses.chunk_by(|a, b| a.wrapping_add(1) == *b) {
+            if run.len() >= MIN_RANGE_ROWS {
+                self.0.insert_range(run[0]..=run[run.len() - 1]);
+            } else {
+                self.0.extend(run);
+            }
+        }
     }
 
     /// The rows that are not in another set.

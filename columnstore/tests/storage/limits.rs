@@ -76,7 +76,7 @@ fn a_commit_that_no_record_can_hold_is_refused_and_changes_nothing() {
 }
 
 /// Restores a backup into a new directory.
-fn restored(source: &BackupSource, options: Options) -> (tempfile::TempDir, Arc<Database>) {
+pub fn restored(source: &BackupSource, options: Options) -> (tempfile::TempDir, Arc<Database>) {
     let folder = tempfile::tempdir().unwrap();
     let database = Database::open(folder.path(), options).unwrap();
     let bytes = |name: &str| std::fs::read(source.files().find(|file| file.name == name).unwrap().path()).unwrap();

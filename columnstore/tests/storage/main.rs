@@ -19,4 +19,5 @@ mod snapshots;
 mod tables;
 mod two_phase_commit;
 mod unreadable;
+mod updates;
 mod view_states;

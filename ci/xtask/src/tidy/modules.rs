@@ -37,7 +37,7 @@ const LAYERS: [(&str, &str); 5] = [
         "lazy_resolutions waiters commit_queue log_tail fence forward write_history head snapshots headroom time_windows tasks \
          ddl_barrier deadlock lock_table view_builds self background indexer view_states staging \
          group_commit pending_commit commit \
-         replication replica copy prepared_deletes merge_policy rewrite maintenance merge_status repair log_check scrubber \
+         replication replica copy prepared_deletes new_segments patch fold merge_policy rewrite maintenance merge_status repair log_check scrubber \
          locks ddl schema insert backup commit_pause split writer transaction",
     ),
 ];

@@ -9,7 +9,7 @@ use stoa_error::Cause;
 use super::Transaction;
 use super::two_phase_commit::is_aborted;
 use crate::catalog::Catalog;
-use crate::catalog::segment_changes::{added_segments, removed_segments};
+use crate::catalog::segment_changes::{added_files, removed_segments, retire};
 use crate::database::head::Head;
 use crate::database::pending_commit::{Logged, PendingCommit};
 use crate::database::snapshots::CommitId;
@@ -133,8 +133,20 @@ impl Transaction {
 
     /// Makes attempts to log the changes, given the inserted rows.
     fn end_with<T>(&mut self, mode: &CommitMode, attempt: impl Fn(&Transaction, &[Change]) -> Result<T>) -> Result<T> {
+        loop {
+            if self.has_orphans() {
+                self.rewrite_orphans()?;
+            }
+            match self.end_as_written(mode, &attempt) {
+                Err(Error::Conflict(_)) if self.has_orphans() => {}
+                ended => return ended,
+            }
+        }
+    }
+
+    fn end_as_written<T>(&mut self, mode: &CommitMode, attempt: impl Fn(&Transaction, &[Change]) -> Result<T>) -> Result<T> {
         let inserted = self.inserted()?;
-        staging::wait(&self.database, added_segments(&inserted).chain(self.loads.iter().flat_map(Load::segments)))?;
+        staging::wait(&self.database, added_files(&inserted).chain(self.loads.iter().flat_map(Load::segments)))?;
         if matches!(mode, CommitMode::Prepare { .. }) {
             self.database.ddl_barrier.wait(&self.changed_tables());
         }
@@ -158,7 +170,7 @@ impl Transaction {
             let result = self.loads.iter().try_for_each(Load::catch_up).and_then(|()| attempt());
             let retries = match &result {
                 Err(Error::Known(Cause::RowChanged, _)) => wait(timeout.max(CLAIM_TIMEOUT)),
-                Err(Error::Conflict(_)) if !timeout.is_zero() => {
+                Err(Error::Conflict(_)) if !timeout.is_zero() && !self.has_orphans() => {
                     self.check_committed_conflicts()?;
                     wait(timeout)
                 }
@@ -215,7 +227,7 @@ impl Transaction {
             }
             Ok((records, Some(removed)))
         })?;
-        removed.iter().flatten().for_each(|segment| segment.set_delete_on_drop(true));
+        retire(&self.database.catalog(), removed.iter().flatten());
         Ok(removed.is_some())
     }
 
@@ -236,7 +248,7 @@ impl Transaction {
         // Also after a success, which may have had nothing to log.
         snapshots.abort(id);
         let removed = committed.inspect_err(|_| snapshots.forget(decided.as_slice()))?;
-        removed.iter().for_each(|segment| segment.set_delete_on_drop(true));
+        retire(&self.database.catalog(), &removed);
         Ok(timestamp)
     }
 

@@ -21,7 +21,7 @@ use crate::database::locks::{Locks, key_locks, row_locks};
 use crate::log::{Change, InsertedRows};
 use crate::table::Table;
 use crate::table::address::RowLocation;
-use crate::table::committed_rows::batches;
+use crate::table::by_address::batches;
 use crate::table::keys::SoughtKeys;
 use crate::{Error, Reads, Result};
 

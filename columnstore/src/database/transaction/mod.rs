@@ -9,6 +9,7 @@ mod read_validation;
 mod read_view;
 mod row_lookup;
 mod two_phase_commit;
+mod updates;
 mod write_set;
 
 use std::borrow::Cow;
@@ -31,11 +32,11 @@ use super::writer::Load;
 use crate::definition::TableDef;
 use crate::definition::conform::RowNumbers;
 use crate::log::Change;
-use crate::table::Table;
-use crate::table::keys::{SoughtKeys, read_rows};
+use crate::table::base_row::BaseRows;
+use crate::table::keys::SoughtKeys;
 use crate::table::row_set::RowSet;
-use crate::values::sizes::joined;
-use crate::{Error, Reads, Result, in_memory};
+use crate::table::{Table, by_address};
+use crate::{Error, Reads, Result};
 use commit_protocol::CommitMode;
 use locking::LockedWrites;
 use read_validation::TableRead;
@@ -43,6 +44,7 @@ use read_view::ReadView;
 use write_set::{HiddenRows, TableChanges};
 
 pub use two_phase_commit::is_aborted;
+pub use updates::Replaced;
 
 /// How long a transaction waits for commits that may come before it: longer than the recovery of one that was left in doubt takes.
 const IN_DOUBT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -274,17 +276,24 @@ impl Transaction {
 
     /// Inserts rows of canonical columns, whose keys were checked.
     fn add(&mut self, table: &Arc<Table>, columns: Vec<ArrayRef>) -> Result<()> {
+        let part = |(at, rows): &(usize, Option<Vec<u32>>)| Ok((*at, taken(&columns, rows.as_deref())?.into_owned(), vec![]));
         let parts = match &split(table, &columns)[..] {
-            [(partition, None)] => vec![(*partition, columns)],
-            parts => {
-                parts.iter().map(|(at, rows)| Ok((*at, taken(&columns, rows.as_deref())?.into_owned()))).collect::<Result<_>>()?
-            }
+            [(partition, None)] => vec![(*partition, columns, vec![])],
+            parts => parts.iter().map(part).collect::<Result<_>>()?,
         };
+        self.add_parts(table, parts)
+    }
+
+    /// The same by partition.
+    fn add_parts(&mut self, table: &Arc<Table>, parts: Vec<(usize, Vec<ArrayRef>, BaseRows)>) -> Result<()> {
         let base = Arc::clone(&self.change(table).base);
-        let hidden = self.hidden_by_insert(&base, &parts)?;
+        let hidden = parts.iter().map(|(partition, columns, _)| {
+            self.hidden_by_insert(&base, *partition, &|key| Ok(key.iter().map(|at| Arc::clone(&columns[*at as usize])).collect()))
+        });
+        let hidden = hidden.collect::<Result<Vec<_>>>()?;
         let changes = self.change(table);
         changes.insert(parts)?;
-        changes.hide(hidden);
+        hidden.into_iter().for_each(|hidden| changes.hide(hidden));
         Ok(())
     }
 
@@ -315,35 +324,19 @@ impl Transaction {
     /// # Errors
     /// [`Error::Invalid`] if a row is not there; storage errors.
     pub fn read(&self, name: &str, addresses: &[u64]) -> Result<Vec<ArrayRef>> {
+        self.read_columns(name, addresses, None)
+    }
+
+    /// The same for the columns with these ordinals, if there is a list.
+    ///
+    /// # Errors
+    /// As [`Transaction::read`].
+    #[doc(hidden)]
+    pub fn read_columns(&self, name: &str, addresses: &[u64], ordinals: Option<&[u32]>) -> Result<Vec<ArrayRef>> {
         let table = self.existing(name)?;
-        if addresses.is_empty() {
-            return Ok(RecordBatch::new_empty(table.def.schema()).columns().to_vec());
-        }
-        let reads = Reads::of_scan(&table);
-        let mut order: Vec<(u64, usize)> = addresses.iter().copied().zip(0..).collect();
-        order.sort_unstable();
-        let every: Vec<u32> = (0..table.def.columns.len() as u32).collect();
-        let mut parts: Vec<Vec<ArrayRef>> = vec![vec![]; every.len()];
-        let mut places = vec![0u32; addresses.len()];
-        for (at, (_, asked)) in order.iter().enumerate() {
-            places[*asked] = at as u32;
-        }
-        let sorted: Vec<u64> = order.iter().map(|(address, _)| *address).collect();
-        let scanned: Vec<_> = (0..table.partitions.len()).map(|p| table.scanned(p)).collect::<Result<_>>()?;
-        for unit in sorted.chunk_by(|a, b| unit_of(&scanned, *a) == unit_of(&scanned, *b)) {
-            let found = unit_of(&scanned, unit[0]).map(|(partition, unit)| &scanned[partition][unit]);
-            let found = found.ok_or_else(|| Error::Invalid(format!("table '{name}' has no such row")))?;
-            let rows: Vec<u32> = unit.iter().map(|address| (address - found.address) as u32).collect();
-            parts.iter_mut().zip(read_rows(&found.segment, &every, &rows)?).for_each(|(part, values)| part.push(values));
-        }
-        let places = UInt32Array::from(places);
-        let column = |parts: Vec<ArrayRef>| {
-            let arrays: Vec<&dyn Array> = parts.iter().map(AsRef::as_ref).collect();
-            in_memory(&take(&joined(&arrays)?, &places, None)?)
-        };
-        let columns = parts.into_iter().map(column).collect::<Result<_>>()?;
-        reads.check()?;
-        Ok(columns)
+        let (all, reads) = (Vec::from_iter(0..table.def.columns.len() as u32), Reads::of_scan(&table));
+        let columns = by_address::read(&table, ordinals.unwrap_or(&all), addresses)?;
+        reads.check().map(|()| columns)
     }
 
     fn change(&mut self, table: &Arc<Table>) -> &mut TableChanges {
@@ -380,13 +373,18 @@ impl Transaction {
         }
         for changed in self.pending() {
             let (id, (_, deleted)) = (changed.table.id, changed.validate(&head.catalog, &head.forwards)?);
+            if changed.is_large() && !changed.orphans(&head.catalog).is_empty() {
+                return Err(Error::Conflict(format!("segments of table '{}' were merged", changed.table.name())));
+            }
             if changed.truncated {
                 changes.push(Change::TruncateTable(id));
             }
             let deleted = deleted.into_iter().enumerate().filter(|(_, rows)| !rows.is_empty());
             changes.extend(deleted.map(|(partition, rows)| Change::Delete { table: id, partition, rows }));
         }
-        changes.extend(inserted);
+        for change in inserted {
+            changes.push(updates::applicable(&head.catalog, change)?);
+        }
         Ok(changes)
     }
 }
@@ -431,12 +429,4 @@ fn taken<'a>(columns: &'a [ArrayRef], rows: Option<&[u32]>) -> Result<Cow<'a, [A
     let Some(rows) = rows else { return Ok(Cow::Borrowed(columns)) };
     let rows = UInt32Array::from(rows.to_vec());
     Ok(columns.iter().map(|c| take(c, &rows, None)).collect::<std::result::Result<_, _>>()?)
-}
-
-/// The scan unit that contains an address: the index of its partition, and of the unit in it.
-fn unit_of(scanned: &[Vec<crate::table::Scanned>], address: u64) -> Option<(usize, usize)> {
-    scanned.iter().enumerate().find_map(|(partition, units)| {
-        let within = |unit: &crate::table::Scanned| (unit.address..unit.address + unit.segment.rows() as u64).contains(&address);
-        units.iter().position(within).map(|unit| (partition, unit))
-    })
 }

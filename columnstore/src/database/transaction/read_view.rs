@@ -18,7 +18,7 @@ use super::{IN_DOUBT_TIMEOUT, Transaction};
 use crate::database::snapshots::View;
 use crate::table::Table;
 use crate::table::address::RowLocation;
-use crate::table::committed_rows::{batches, visit_rows};
+use crate::table::by_address::{batches, visit_rows};
 use crate::table::keys::SoughtKeys;
 use crate::table::row_set::{RowSet, segment_addresses};
 use crate::{Error, Reads, Result};
@@ -153,17 +153,20 @@ impl Transaction {
         Ok(hidden)
     }
 
-    /// The rows of the read view that share a unique key with new rows.
-    pub(super) fn hidden_by_insert(&self, base: &Table, parts: &[(usize, Vec<ArrayRef>)]) -> Result<HiddenRows> {
+    /// The rows of the read view that share a unique key with new rows of a partition. `key_values` returns some of their columns.
+    pub(super) fn hidden_by_insert(
+        &self,
+        base: &Table,
+        partition: usize,
+        key_values: &dyn Fn(&[u32]) -> Result<Vec<ArrayRef>>,
+    ) -> Result<HiddenRows> {
         let mut hidden = HiddenRows::default();
-        let Some(old) = self.old_version(base)? else { return Ok(hidden) };
         // In an unchanged partition, the transaction has deleted such rows.
-        for (partition, columns) in parts.iter().filter(|(at, _)| !Arc::ptr_eq(&old.partitions[*at], &base.partitions[*at])) {
-            for (number, key) in old.def.unique_keys.iter().enumerate() {
-                let values = key.columns.iter().map(|column| Arc::clone(&columns[*column as usize])).collect();
-                let found = if old.def.identity_key() == Some(number) { &mut hidden.rows } else { &mut hidden.duplicates };
-                *found |= find(&old, *partition, number, values)?;
-            }
+        let old = self.old_version(base)?.filter(|old| !Arc::ptr_eq(&old.partitions[partition], &base.partitions[partition]));
+        let Some(old) = old else { return Ok(hidden) };
+        for (number, key) in old.def.unique_keys.iter().enumerate() {
+            let found = if old.def.identity_key() == Some(number) { &mut hidden.rows } else { &mut hidden.duplicates };
+            *found |= find(&old, partition, number, key_values(&key.columns)?)?;
         }
         Ok(hidden)
     }

@@ -12,9 +12,10 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use arrow::array::{Array, ArrayRef};
-use roaring::{RoaringBitmap, RoaringTreemap};
+use roaring::RoaringTreemap;
 
 use super::Transaction;
+use super::updates::insert_changes;
 use crate::catalog::Catalog;
 use crate::database::forward::{Forward, forwarded};
 use crate::database::insert::RecordBudget;
@@ -25,6 +26,7 @@ use crate::log::{Change, SegmentEntry};
 use crate::segment::NewFile;
 use crate::segment::sort::sorted;
 use crate::table::address::RowLocation;
+use crate::table::base_row::BaseRows;
 use crate::table::footprint::Footprint;
 use crate::table::key_conflict::AddedRows;
 use crate::table::memory::MemoryRows;
@@ -94,12 +96,12 @@ impl TableChanges {
     }
 
     /// Inserts rows of canonical columns into partitions, all or none.
-    pub(super) fn insert(&mut self, parts: Vec<(usize, Vec<ArrayRef>)>) -> Result<()> {
+    pub(super) fn insert(&mut self, parts: Vec<(usize, Vec<ArrayRef>, BaseRows)>) -> Result<()> {
         let mut table = Table::clone_of(&self.table);
-        for (partition, columns) in parts {
+        for (partition, columns, bases) in parts {
             let entries = 1 + table.def.unique_keys.len() + columns.iter().filter(|c| !c.data_type().is_primitive()).count();
             self.buffered[partition] += row_bytes(&columns, None) + columns.first().map_or(0, Array::len) * entries * ENTRY_BYTES;
-            Arc::make_mut(&mut table.partitions[partition]).own.push(columns.into())?;
+            Arc::make_mut(&mut table.partitions[partition]).own.push_versions(columns.into(), bases)?;
         }
         self.table = Arc::new(table);
         Ok(())
@@ -135,19 +137,28 @@ impl TableChanges {
             let (columns, _) = sorted(columns, &self.table.def)?;
             (segments, _) = database.write_segments(&self.table, partition, &columns, Purpose::Growth)?;
         }
-        self.spilled.extend(segments.iter().map(|segment| segment.id()));
+        self.attach(partition, segments.into_iter().map(|segment| Stored { segment, deleted: None }).collect())?;
         self.table = Arc::new(self.table.with_partition(partition, |part| {
             // Numbers are not reused, so a stale address is an error and never another row.
             part.own = MemoryRows::starting_at(part.own.next());
             part.segments.retain(|stored| stored.rows() > 0 || !self.spilled.contains(&stored.segment.id()));
-            part.segments.extend(segments.into_iter().map(|segment| Stored::new(segment, RoaringBitmap::new())));
             Ok(())
         })?);
         self.buffered[partition] = 0;
         Ok(())
     }
 
-    fn spilled(&self, partition: usize) -> impl Iterator<Item = &Stored> {
+    /// Adds uncommitted segments to a partition.
+    pub(super) fn attach(&mut self, partition: usize, segments: Vec<Stored>) -> Result<()> {
+        self.spilled.extend(segments.iter().map(|stored| stored.segment.id()));
+        self.table = Arc::new(self.table.with_partition(partition, |part| {
+            part.segments.extend(segments);
+            Ok(())
+        })?);
+        Ok(())
+    }
+
+    pub(super) fn spilled(&self, partition: usize) -> impl Iterator<Item = &Stored> {
         let segments = if self.spilled.is_empty() { &[][..] } else { &self.table.partitions[partition].segments };
         segments.iter().filter(|stored| self.spilled.contains(&stored.segment.id()) && stored.rows() > 0)
     }
@@ -160,15 +171,14 @@ impl TableChanges {
 
     /// The changes that add the inserted rows.
     pub(super) fn inserts(&self, database: &Database, budget: &mut RecordBudget) -> Result<Vec<Change>> {
-        let entry = |stored: &Stored| SegmentEntry::of(&stored.segment, stored.deleted.as_deref().cloned().unwrap_or_default());
         let mut changes = Vec::new();
         for (partition, part) in self.table.partitions.iter().enumerate() {
-            let segments: Vec<SegmentEntry> = self.spilled(partition).map(entry).collect();
+            let segments: Vec<SegmentEntry> = self.spilled(partition).map(SegmentEntry::of_stored).collect();
             if !segments.is_empty() {
                 changes.push(Change::Attach { table: self.table.id, partition, segments });
             }
             if part.own.rows() > 0 {
-                changes.push(database.insert_change(&self.table, partition, part.own.live(u64::MAX)?.0, budget)?);
+                changes.extend(insert_changes(database, &self.table, partition, budget)?);
             }
         }
         Ok(changes)
@@ -313,6 +323,23 @@ impl Transaction {
     pub(super) fn check_committed_conflicts(&self) -> Result<()> {
         let (catalog, forwards) = (self.database.catalog(), forwarding_addresses(&self.database));
         self.pending().iter().try_for_each(|changed| changed.validate(&catalog, &forwards).map(drop))
+    }
+
+    /// Whether a merge has removed a file that one of its patched segments uses.
+    pub(super) fn has_orphans(&self) -> bool {
+        let large = Vec::from_iter(self.pending().into_iter().filter(|changed| changed.is_large()));
+        let newest = || Arc::clone(&self.database.head.lock().catalog);
+        large.iter().any(|changed| !changed.orphans(&newest()).is_empty())
+    }
+
+    /// Rewrites those segments with all columns.
+    pub(super) fn rewrite_orphans(&mut self) -> Result<()> {
+        self.check_committed_conflicts()?;
+        let newest = Arc::clone(&self.database.head.lock().catalog);
+        for changed in self.changed.get_mut().values_mut() {
+            changed.orphans(&newest).into_iter().try_for_each(|at| Arc::make_mut(changed).rewrite_orphan(&self.database, at))?;
+        }
+        Ok(())
     }
 
     /// Rebases large changes on the published state, so that only the commits after it are checked under the commit lock.

@@ -13,6 +13,7 @@ use stoa_scheduler::{Workers, step};
 use super::buffer::{BufferedRows, gather};
 use super::origin::Origins;
 use crate::database::Database;
+use crate::database::new_segments::Contents;
 use crate::definition::TableDef;
 use crate::disk::reserve::Purpose;
 use crate::error::io_error;
@@ -71,7 +72,8 @@ impl Flush {
         let origins = self.rows.into_iter().map(|rows| rows.origin()).collect();
         let (columns, order) = sorted(columns, &self.def)?;
         let origins = Origins::new(origins, order);
-        let (segment, file) = self.database.build_segment(&self.def, self.place, &columns, Purpose::Growth)?;
+        let (segment, file) =
+            self.database.build_segment(&self.def, self.place, Contents { columns: &columns, patched: None }, Purpose::Growth)?;
         drop(columns);
         let sync = fsync.then(|| std::thread::spawn(move || file.sync()));
         Ok(Flushed { bytes, partition: self.partition, segment, origins, sync })

@@ -311,7 +311,7 @@ impl Run {
         if faults.is_some() {
             match self.try_open() {
                 Ok(()) => {}
-                Err(Error::Io { .. }) => self.note("  opening failed".into()),
+                Err(error) if self.is_fault(&error) => self.note("  opening failed".into()),
                 Err(error) => panic!("unexpected error while opening: {error:?}"),
             }
             if self.chance(0.3) {

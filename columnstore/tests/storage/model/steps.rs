@@ -6,6 +6,7 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, Int64Array};
 use arrow::datatypes::DataType;
 use rand::Rng;
+use stoa_columnstore::internal::{Replaced, segment_of_address};
 use stoa_columnstore::{AlterTable, BitmapIndex, ColumnDef, RowNames, TableWriter, Transaction};
 
 use super::run::{Expected, Run};
@@ -228,6 +229,9 @@ impl Run {
         if self.chance(0.3) {
             self.delete(last);
         }
+        if self.chance(0.5) {
+            self.update(last);
+        }
         self.commit_at(last);
     }
 
@@ -253,8 +257,9 @@ impl Run {
     fn change_in_transaction(&mut self) {
         let Some(at) = self.some_transaction() else { return self.begin() };
         match self.rng.random_range(0..40) {
-            0..20 => self.insert(at),
-            20..31 => self.delete(at),
+            0..14 => self.insert(at),
+            14..22 => self.delete(at),
+            22..31 => self.update(at),
             31..35 => self.replace(at),
             35 => self.truncate_in(at),
             _ => self.verify_transaction(at),
@@ -286,10 +291,52 @@ impl Run {
         let result = self.transactions[at].transaction.insert(name, &batch(table, rows.iter()), names);
         let duplicate = clash(table.kind, table.rows.values().chain(rows));
         if self.statement(result, &duplicate.then_some("DuplicateKey").into_iter().collect()) {
-            let of = rows.iter().map(|row| (row.serial, row.clone()));
-            let open = &mut self.transactions[at];
-            open.view.by_uid_mut(table.uid).expect("seen").rows.extend(of.clone());
-            open.inserted.entry(table.uid).or_default().extend(of);
+            self.note_inserted(at, table, rows);
+        }
+    }
+
+    fn note_inserted(&mut self, at: usize, table: &ModelTable, rows: &[Row]) {
+        let of = rows.iter().map(|row| (row.serial, row.clone()));
+        let open = &mut self.transactions[at];
+        open.view.by_uid_mut(table.uid).expect("seen").rows.extend(of.clone());
+        open.inserted.entry(table.uid).or_default().extend(of);
+    }
+
+    /// Changes the serial number of rows and one more column. Each segment is patched if that pays, unless the step decides otherwise.
+    fn update(&mut self, at: usize) {
+        let Some((name, table, rows)) = self.picked(at, usize::MAX) else { return };
+        if rows.is_empty() || !self.delete_rows(at, &name, &table, &rows) {
+            return;
+        }
+        let other = self.rng.random_range(3..table.columns.len());
+        let (changed, may_patch) = (if self.chance(0.5) { vec![0] } else { vec![0, other as u32] }, self.chance(0.7));
+        for group in rows.chunk_by(|a, b| segment_of_address(a.0) == segment_of_address(b.0)) {
+            let version = |(_, old): &(u64, Row)| {
+                let (serial, mut new) = (self.number(), old.clone());
+                let random = random_row(&mut self.rng, &table, serial, false);
+                match changed[..] {
+                    [_, 3] => new.text = random.text,
+                    [_, _] => new.more[other - 4] = random.more[other - 4],
+                    _ => {}
+                }
+                Row { serial, ..new }
+            };
+            let new = Vec::from_iter(group.iter().map(version));
+            let (values, addresses) = (batch(&table, new.iter()), Vec::from_iter(group.iter().map(|(address, _)| *address)));
+            let transaction = &mut self.transactions[at].transaction;
+            let patches =
+                may_patch && matches!(transaction.patch_memory(&name, addresses[0], new.len() as u64, &changed), Ok(Some(_)));
+            let result = if patches {
+                let values = Vec::from_iter(changed.iter().map(|at| Arc::clone(values.column(*at as usize))));
+                transaction.patch(&name, &addresses, &changed, &values)
+            } else {
+                let rows = Vec::from_iter(addresses.into_iter().enumerate());
+                transaction.reinsert_versions(&name, &values, Replaced { rows: &rows, changed: &changed }).map(drop)
+            };
+            self.note(format!("  update {changed:?} in {} rows (patch: {patches})", new.len()));
+            if self.statement(result, &vec![]) {
+                self.note_inserted(at, &table, &new);
+            }
         }
     }
 

@@ -1,0 +1,115 @@
+//! Folds updated rows back into the segment that they came from, by writing only the columns that differ.
+//!
+//! An update deletes rows from a segment, and leaves their newer versions in memory or in a sibling of that segment. A flush or merge that
+//! folds them gives each row its old position in a patched segment, so the rows stay sorted and the indexes of other columns valid.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use arrow::array::{ArrayRef, UInt32Array};
+use arrow::compute::take;
+use roaring::RoaringBitmap;
+
+use super::Database;
+use super::patch::{self, Overlay};
+use crate::Result;
+use crate::definition::TableDef;
+use crate::options::Options;
+use crate::table::address::RowLocation;
+use crate::table::{Partition, Stored, Table};
+
+/// A flush writes one more file to save this fraction of [`Options::segment_rows`], in bytes: 8 KiB by default.
+const MARGIN_FRACTION: usize = 128;
+/// The size of a forwarding address.
+const FORWARD_BYTES: usize = size_of::<u32>();
+
+/// Live rows in memory: their numbers, ascending, and their positions in a segment.
+type Versions = Vec<(u64, u32)>;
+
+/// The sources of one patched segment.
+pub(super) struct Fold<'a> {
+    /// Siblings whose live rows are disjoint. The first is patched.
+    pub segments: Vec<&'a Stored>,
+    pub versions: Versions,
+    /// The ordinals in which the sources differ.
+    changed: Vec<u32>,
+}
+
+/// The first group of siblings in a partition that can be folded into one.
+pub(super) fn of_siblings<'a>(part: &'a Partition, options: &Options) -> Result<Option<Fold<'a>>> {
+    let patched = part.segments.iter().filter(|stored| !stored.segment.bases().is_empty());
+    let mut groups = BTreeMap::from_iter(patched.map(|stored| (stored.segment.root().id(), Vec::new())));
+    for stored in &part.segments {
+        groups.get_mut(&stored.segment.root().id()).into_iter().for_each(|group| group.push(stored));
+    }
+    for mut segments in groups.into_values().filter(|group| group.len() > 1) {
+        segments.sort_by_key(|stored| std::cmp::Reverse(stored.rows()));
+        let first = &segments[0].segment;
+        let differs = |at: &u32| segments.iter().any(|other| other.segment.file_of(*at as usize) != first.file_of(*at as usize));
+        let changed = Vec::from_iter((0..first.ordinals() as u32).filter(differs));
+        let live = segments.iter().fold(RoaringBitmap::new(), |all, stored| all | stored.live());
+        let are_disjoint = live.len() == segments.iter().map(|stored| stored.rows()).sum::<u64>();
+        if are_disjoint && !changed.is_empty() && fits(first, &changed, options)? {
+            return Ok(Some(Fold { segments, versions: vec![], changed }));
+        }
+    }
+    Ok(None)
+}
+
+fn fits(segment: &crate::Segment, changed: &[u32], options: &Options) -> Result<bool> {
+    Ok(patch::peak_bytes(segment, changed)? <= options.merge_memory.min(options.segment_bytes as u64))
+}
+
+/// The folds that write less than a plain flush of the rows below `through` does.
+pub(super) fn of_memory<'a>(database: &Database, def: &TableDef, part: &'a Partition, through: u64) -> Vec<Fold<'a>> {
+    let mut by_segment = BTreeMap::<u64, (Versions, BTreeSet<u32>)>::new();
+    for (number, base) in part.memory.bases().filter(|(number, _)| *number < through && part.memory.is_live(*number)) {
+        let RowLocation::Segment { id, row } = base.place else { continue };
+        let (versions, changed) = by_segment.entry(id).or_default();
+        versions.push((*number, row));
+        changed.extend(base.changed.iter());
+    }
+    let numbers = def.column_numbers();
+    let fold = |(id, (versions, changed)): (u64, (Versions, BTreeSet<u32>))| {
+        let (stored, options) = (part.stored(id)?, database.options());
+        let changed = Vec::from_iter((0..).zip(&numbers).filter_map(|(at, number)| changed.contains(number).then_some(at)));
+        let rows = RoaringBitmap::from_iter(versions.iter().map(|(_, row)| *row));
+        let has_room = rows.len() == versions.len() as u64 && stored.deleted.as_ref().is_some_and(|free| rows.is_subset(free));
+        let margin = (options.segment_rows / MARGIN_FRACTION + stored.segment.rows() * FORWARD_BYTES) as u64;
+        // The rows are complete, so a damaged segment need not stop their flush.
+        let pays = has_room
+            && stored.segment.files().all(|file| !file.is_damaged())
+            && patch::pays(database, def, &stored.segment, &changed, rows.len(), margin).ok()?
+            && fits(&stored.segment, &changed, options).ok()?;
+        pays.then(|| Fold { segments: vec![stored], versions, changed })
+    };
+    by_segment.into_iter().filter_map(fold).collect()
+}
+
+impl Fold<'_> {
+    /// Writes the patched segment. `memory` has the columns of some rows, among which its versions are at `positions`.
+    pub fn write(
+        &self,
+        database: &Database,
+        place: (&Table, usize),
+        memory: &[ArrayRef],
+        positions: &UInt32Array,
+    ) -> Result<Stored> {
+        let (first, others) = (&self.segments[0].segment, &self.segments[1..]);
+        let rows_of_others = Vec::from_iter(others.iter().map(|stored| Vec::from_iter(stored.live())));
+        let rows_of_versions = Vec::from_iter(self.versions.iter().map(|(_, row)| *row));
+        let overlays = |at: u32| {
+            let mut overlays = Vec::new();
+            for (Stored { segment, .. }, rows) in others.iter().zip(&rows_of_others).filter(|(_, rows)| !rows.is_empty()) {
+                overlays.push(Overlay { rows, values: segment.values(at as usize, 0, segment.rows(), Some(rows))? });
+            }
+            if !rows_of_versions.is_empty() {
+                overlays.push(Overlay { rows: &rows_of_versions, values: take(&memory[at as usize], positions, None)? });
+            }
+            Ok(overlays)
+        };
+        let segment: Arc<_> = patch::write(database, place, first, &self.changed, &overlays)?;
+        let live = self.segments.iter().fold(RoaringBitmap::from_iter(&rows_of_versions), |all, stored| all | stored.live());
+        Ok(Stored::with_live(segment, live))
+    }
+}
