@@ -582,6 +582,8 @@ struct WriteOperator {
   bulk @3 :Bool;             # inserted rows go straight to segments
   returned @4 :List(UInt32); # the columns of changed rows that RETURNING reads
   nextval @5 :List(UInt32);  # columns that always get a generated value; their ranges follow those of the auto-increment columns
+  changed @6 :List(UInt32);  # the columns that updates may change, ascending; empty: all
+  projected @7 :Bool;        # the input of the only step, an update, has just these columns. Needs feature level 2
 }
 
 struct WriteStep {

@@ -127,6 +127,7 @@ mod tpch;
 mod transactions;
 mod ttl;
 mod unauthenticated;
+mod updates;
 mod upserts;
 mod users;
 mod view_privileges;

@@ -8,6 +8,7 @@ use std::collections::HashSet;
 use arrow::array::{Array, ArrayRef, AsArray, Int64Array, RecordBatch};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Int64Type};
+use stoa_columnstore::internal::Replaced;
 use stoa_columnstore::{RowSet, TableDef};
 use stoa_error::{Cause, Failure, FailureKind};
 
@@ -109,5 +110,9 @@ impl<E: From<crate::Error>> WriteTarget for CheckedTarget<'_, E> {
 
     fn reinsert(&mut self, rows: &RecordBatch) -> Result<(), E> {
         self.target.reinsert(rows)
+    }
+
+    fn reinsert_versions(&mut self, rows: &RecordBatch, replaced: Replaced<'_>) -> Result<(), E> {
+        self.target.reinsert_versions(rows, replaced)
     }
 }

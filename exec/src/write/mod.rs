@@ -26,8 +26,10 @@ mod upsert;
 mod writer;
 
 use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, make_comparator};
+use arrow::buffer::ScalarBuffer;
 use arrow::compute::SortOptions;
 use arrow::datatypes::{DataType, Field, FieldRef, Schema, UInt64Type};
+use stoa_columnstore::internal::Replaced;
 use stoa_columnstore::{RowSet, TableDef};
 
 use crate::{Error, MemoryBudget, Reservation, Settings};
@@ -81,6 +83,30 @@ pub trait WriteTarget {
     fn reinsert(&mut self, rows: &RecordBatch) -> Result<(), Self::Error> {
         self.insert(rows, &mut (1..))
     }
+
+    /// As [`WriteTarget::reinsert`], with what the rows have in common with the deleted ones.
+    #[doc(hidden)]
+    fn reinsert_versions(&mut self, rows: &RecordBatch, _replaced: Replaced<'_>) -> Result<(), Self::Error> {
+        self.reinsert(rows)
+    }
+
+    /// As [`WriteTarget::read`], for the columns with these ordinals.
+    #[doc(hidden)]
+    fn read_columns(&self, addresses: &[u64], ordinals: &[u32]) -> Result<Vec<ArrayRef>, Self::Error> {
+        Ok(picked(&self.read(addresses)?, ordinals))
+    }
+
+    /// As [`stoa_columnstore::Transaction::patch_memory`].
+    #[doc(hidden)]
+    fn patch_memory(&self, _address: u64, _rows: u64, _changed: &[u32]) -> Result<Option<usize>, Self::Error> {
+        Ok(None)
+    }
+
+    /// As [`stoa_columnstore::Transaction::patch`]. It is called only for segments that [`WriteTarget::patch_memory`] has accepted.
+    #[doc(hidden)]
+    fn patch(&mut self, _addresses: &[u64], _changed: &[u32], _values: &[ArrayRef]) -> Result<(), Self::Error> {
+        Err(malformed("a target that cannot patch segments").into())
+    }
 }
 
 /// The size of inserted rows above which a transaction spills them. Sorting and encoding them takes several times as much.
@@ -101,13 +127,13 @@ pub fn reserve_buffer(reservation: &mut Reservation, bytes: usize, threshold: us
 /// # Errors
 /// If it is not numeric.
 pub fn addresses(rows: &RecordBatch) -> crate::Result<Vec<u64>> {
-    address_values(rows.column(0))
+    Ok(address_buffer(rows.column(0))?.to_vec())
 }
 
-fn address_values(column: &ArrayRef) -> crate::Result<Vec<u64>> {
+fn address_buffer(column: &ArrayRef) -> crate::Result<ScalarBuffer<u64>> {
     match column.as_primitive_opt::<UInt64Type>() {
-        Some(addresses) => Ok(addresses.values().to_vec()),
-        None => Ok(arrow::compute::cast(column, &DataType::UInt64)?.as_primitive::<UInt64Type>().values().to_vec()),
+        Some(addresses) => Ok(addresses.values().clone()),
+        None => Ok(arrow::compute::cast(column, &DataType::UInt64)?.as_primitive::<UInt64Type>().values().clone()),
     }
 }
 
@@ -125,7 +151,7 @@ fn add_address_column(set: &mut RowSet, column: &ArrayRef) -> crate::Result<()> 
             set.add(&RowSet::from_bytes(bitmap)?);
         }
     } else {
-        set.extend(address_values(column)?);
+        set.add_all(&address_buffer(column)?);
     }
     Ok(())
 }
@@ -138,6 +164,10 @@ pub fn merged_twice_message(def: &TableDef) -> String {
 
 fn malformed(what: &str) -> Error {
     Error::Internal(format!("a write operator received {what}"))
+}
+
+fn picked(columns: &[ArrayRef], ordinals: &[u32]) -> Vec<ArrayRef> {
+    ordinals.iter().map(|at| columns[*at as usize].clone()).collect()
 }
 
 /// A batch whose columns are matched by position.

@@ -6,7 +6,7 @@ use arrow::array::{ArrayRef, RecordBatch, new_null_array};
 use stoa_columnstore::internal::ColumnRules;
 use stoa_columnstore::{RowNames, TableDef};
 use stoa_plan::Query;
-use stoa_plan::write::internal::{Casts, split_casts};
+use stoa_plan::write::internal::{Casts, ChangedColumns, split_casts};
 use stoa_plan::write::{IdRule, RowRules, WriteKind, WriteStep};
 
 use super::bad_row::{Piece, Stop, conformed, through};
@@ -28,11 +28,16 @@ pub struct ProgramOptions {
     pub assigned_ids: Vec<usize>,
     /// The columns that an UPDATE may change, if its source ends with their old values.
     pub old_columns: Vec<usize>,
+    /// Of the updates.
+    pub changed: ChangedColumns,
 }
 
 /// See the module.
 pub struct WriteProgram {
     pub(super) def: Arc<TableDef>,
+    /// The columns that its rows have: all of the table, or the projected ones.
+    pub(super) shape: Arc<TableDef>,
+    pub(super) changed: ChangedColumns,
     /// The table, whose computed columns may be NULL until they are computed. `None` if it has no such stage.
     loose: Option<TableDef>,
     cast: Option<AssignmentCast>,
@@ -40,6 +45,16 @@ pub struct WriteProgram {
     pub(super) affects_once: bool,
     assigned_ids: Vec<usize>,
     pub(super) old_columns: Vec<(usize, ColumnRules)>,
+}
+
+/// The columns of the rows that an operator on a table receives.
+#[must_use]
+pub fn input_shape(def: &Arc<TableDef>, changed: &ChangedColumns) -> Arc<TableDef> {
+    if !changed.is_projected {
+        return def.clone();
+    }
+    let columns = changed.ordinals.iter().map(|at| def.columns[*at as usize].clone()).collect();
+    Arc::new(TableDef { name: def.name.clone(), columns, ..TableDef::default() })
 }
 
 /// A compiled [`WriteStep`].
@@ -97,7 +112,14 @@ impl WriteProgram {
         options: ProgramOptions,
         ctx: &QueryContext,
     ) -> crate::Result<WriteProgram> {
-        let ProgramOptions { casts, affects_once, assigned_ids, old_columns } = options;
+        let ProgramOptions { casts, affects_once, assigned_ids, old_columns, changed } = options;
+        let is_plain_update = matches!(steps, [WriteStep { kind: WriteKind::Update { keeps_keys: true, .. }, rules: None, .. }]);
+        let are_columns =
+            changed.ordinals.is_sorted_by(|a, b| a < b) && changed.ordinals.last() < Some(&(def.columns.len() as u32));
+        if !are_columns || (changed.is_projected && !(is_plain_update && assigned_ids.is_empty() && old_columns.is_empty())) {
+            return Err(malformed("changed columns that do not match its table"));
+        }
+        let shape = input_shape(&def, &changed);
         let steps = steps.iter().map(|step| Step::compile(step, &def, ctx)).collect::<crate::Result<Vec<_>>>()?;
         let computes = |step: &Step| step.rules.is_some() || step.set_list.as_ref().is_some_and(|set| set.rules.is_some());
         let loose = (!assigned_ids.is_empty() || steps.iter().any(|step| computes(step) || !step.ids.is_empty())).then(|| {
@@ -107,13 +129,28 @@ impl WriteProgram {
         });
         let cast = casts.map(|casts| AssignmentCast::compile(&casts, ctx)).transpose()?;
         let old_columns = old_columns.into_iter().map(|at| (at, ColumnRules::of(&def.columns[at]))).collect();
-        Ok(WriteProgram { def, loose, cast, steps, affects_once, assigned_ids, old_columns })
+        Ok(WriteProgram { def, shape, changed, loose, cast, steps, affects_once, assigned_ids, old_columns })
     }
 
     /// The table.
     #[must_use]
     pub fn def(&self) -> &Arc<TableDef> {
         &self.def
+    }
+
+    /// The columns that its updates may change.
+    #[must_use]
+    pub fn changed(&self) -> &ChangedColumns {
+        &self.changed
+    }
+
+    /// The positions of the address and of those columns in the rows of an update.
+    pub(super) fn changed_positions(&self) -> Vec<usize> {
+        let ChangedColumns { ordinals, is_projected } = &self.changed;
+        if *is_projected || ordinals.is_empty() {
+            return (0..=self.shape.columns.len()).collect();
+        }
+        std::iter::once(0).chain(ordinals.iter().map(|at| 1 + *at as usize)).collect()
     }
 
     /// What the rows of each step mean.
@@ -150,14 +187,14 @@ impl WriteProgram {
     /// # Errors
     /// For a bad row.
     pub fn conform<E: WriteError>(&self, rows: &Piece) -> Result<Piece, E> {
-        through(rows, |rows| conformed(&self.def, &rows.columns, rows.names))
+        through(rows, |rows| conformed(&self.shape, &rows.columns, rows.names))
     }
 
     /// The assignment cast; `None` if there are no rows.
     pub(super) fn convert<E: WriteError>(&self, rows: Piece, host: &dyn WriteHost<E>) -> Result<Option<Piece>, E> {
         match &self.cast {
             _ if rows.rows() == 0 => Ok(None),
-            Some(cast) => through(&rows, |rows| cast.convert(&self.def, rows, host.values(), host.context())).map(Some),
+            Some(cast) => through(&rows, |rows| cast.convert(&self.shape, rows, host.values(), host.context())).map(Some),
             None => Ok(Some(rows)),
         }
     }
@@ -165,7 +202,7 @@ impl WriteProgram {
     /// Adds ids, defaults and generated columns to the rows of a step, and tests their CHECK constraints.
     pub(super) fn complete<E: WriteError>(&self, step: &Step, mut rows: Piece, host: &dyn WriteHost<E>) -> Result<Piece, E> {
         let passed = if step.prefix() > 0 { &self.assigned_ids[..] } else { &[] };
-        if rows.columns.len() != step.prefix() + self.def.columns.len() {
+        if rows.columns.len() != step.prefix() + self.shape.columns.len() {
             return Err(malformed("unexpected columns").into());
         }
         // A refused row must not advance a sequence.

@@ -44,12 +44,12 @@ impl SmallProgram {
     /// # Errors
     /// If it does not fit its table.
     pub fn compile(plan: SmallWrite, ctx: &QueryContext) -> Result<SmallProgram, Failure> {
-        let SmallWrite { definition, operator, source, casts, old_columns } = plan;
+        let SmallWrite { definition, operator, changed, source, casts, old_columns } = plan;
         let def = decode_definition(&definition)?;
         if operator.steps.len() != 1 || old_columns.iter().any(|ordinal| *ordinal >= def.columns.len()) {
             return Err(malformed("a plan that does not match its table").into());
         }
-        let options = ProgramOptions { casts, old_columns, ..ProgramOptions::default() };
+        let options = ProgramOptions { casts, old_columns, changed, ..ProgramOptions::default() };
         let program = Arc::new(WriteProgram::compile(Arc::new(def), &operator.steps, options, ctx)?);
         Ok(SmallProgram { source: source.map(|query| PreparedQuery::shared(Arc::new(query))), program })
     }

@@ -26,7 +26,7 @@ mod strategy;
 mod types;
 mod values;
 mod window;
-mod write;
+pub(crate) mod write;
 
 use capnp::serialize;
 use stoa_schema::limits::{self, MAX_COLUMNS, MAX_MESSAGE_SEGMENTS, MAX_PLAN_BYTES, MAX_SUBPLANS, PLAN_VERSION};

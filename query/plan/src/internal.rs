@@ -1,6 +1,7 @@
 //! Items for the other crates of Stoa. They may change in any release.
 
 pub use crate::codec::cached::{EncodedPlan, SmallWrite, decode_arguments, decode_cached, encode_arguments};
+pub use crate::codec::write::{decode_operator, encode_operator};
 pub use crate::copies::evaluate_copies_once;
 pub use crate::distribute::old_leaves::distribute_at_level;
 pub use crate::repeatability::has_volatile_calls;

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use arrow::array::{ArrayRef, AsArray, RecordBatch, UInt32Array};
 use arrow::compute::{concat, take_record_batch};
 use arrow::datatypes::UInt64Type;
+use stoa_columnstore::internal::Replaced;
 use stoa_columnstore::{RowNames, RowSet, TableDef, address_in_partition, conform, partition_of_address};
 use stoa_exec::write::internal::{Reports, SmallExecution, SmallProgram};
 use stoa_exec::write::{IdRange, WriteTarget};
@@ -115,10 +116,19 @@ impl<'a> LocalTable<'a> {
         by_partition.filter(|(_, positions)| !positions.is_empty()).map(share).collect()
     }
 
-    fn add(&mut self, all: &RecordBatch, numbers: &[u64], keeps_keys: bool) -> Result<()> {
+    /// The keys of the rows are checked unless they are new versions, of the rows that `replaced` names or of others.
+    fn add(&mut self, all: &RecordBatch, numbers: &[u64], replaced: Option<Replaced<'_>>) -> Result<()> {
+        let keeps_keys = replaced.is_some();
         for Share { ordinal, rows, positions } in self.split(all)? {
             let (mut target, mut numbers) = (self.open(ordinal)?, positions.iter().map(|at| numbers[*at as usize]));
-            if keeps_keys { target.reinsert(&rows) } else { target.insert(&rows, &mut numbers) }?;
+            if let Some(Replaced { rows: all, changed }) = replaced {
+                let own = all.iter().filter(|(_, address)| self.def.reference || partition_of_address(*address) == ordinal);
+                let older =
+                    |&(row, at): &(usize, u64)| Some((positions.binary_search(&(row as u32)).ok()?, address_in_partition(at, 0)));
+                target.reinsert_versions(&rows, Replaced { rows: &Vec::from_iter(own.filter_map(older)), changed })?;
+            } else {
+                target.insert(&rows, &mut numbers)?;
+            }
             self.changed.insert(ordinal);
         }
         if self.def.reference {
@@ -176,10 +186,14 @@ impl WriteTarget for LocalTable<'_> {
     }
 
     fn insert(&mut self, rows: &RecordBatch, numbers: &mut dyn Iterator<Item = u64>) -> Result<()> {
-        self.add(rows, &Vec::from_iter(numbers.take(rows.num_rows())), false)
+        self.add(rows, &Vec::from_iter(numbers.take(rows.num_rows())), None)
     }
 
     fn reinsert(&mut self, rows: &RecordBatch) -> Result<()> {
-        self.add(rows, &Vec::from_iter(1..=rows.num_rows() as u64), true)
+        self.reinsert_versions(rows, Replaced { rows: &[], changed: &[] })
+    }
+
+    fn reinsert_versions(&mut self, rows: &RecordBatch, replaced: Replaced<'_>) -> Result<()> {
+        self.add(rows, &Vec::from_iter(1..=rows.num_rows() as u64), Some(replaced))
     }
 }

@@ -2,9 +2,11 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use arrow::array::{ArrayRef, RecordBatch};
 use parking_lot::Mutex;
+use stoa_columnstore::internal::Replaced;
 use stoa_columnstore::{RowNames, RowSet, TableDef};
 use stoa_exec::CancelToken;
 use stoa_exec::scheduler::Workers;
@@ -227,5 +229,24 @@ impl WriteTarget for Target<'_> {
 
     fn reinsert(&mut self, rows: &RecordBatch) -> Result<()> {
         self.added(self.compute(0, |part, table| part.reinsert(table, rows, RowNames::default()))?)
+    }
+
+    fn reinsert_versions(&mut self, rows: &RecordBatch, replaced: Replaced<'_>) -> Result<()> {
+        self.added(self.compute(0, |part, table| part.reinsert_versions(table, rows, replaced))?)
+    }
+
+    fn read_columns(&self, addresses: &[u64], ordinals: &[u32]) -> Result<Vec<ArrayRef>> {
+        self.compute(addresses.len(), |part, table| part.read_columns(table, addresses, Some(ordinals)))
+    }
+
+    fn patch_memory(&self, address: u64, rows: u64, changed: &[u32]) -> Result<Option<usize>> {
+        self.compute(0, |part, table| part.patch_memory(table, address, rows, changed))
+    }
+
+    fn patch(&mut self, addresses: &[u64], changed: &[u32], values: &[ArrayRef]) -> Result<()> {
+        self.compute(usize::MAX, |part, table| part.patch(table, addresses, changed, values))?;
+        // The statement then waits until the replicas have the file.
+        self.transaction.is_large.store(true, Ordering::Relaxed);
+        self.added(addresses.len() as u64)
     }
 }

@@ -17,7 +17,7 @@ use stoa_columnstore::{RowSet, decode_definition};
 use stoa_exec::QueryContext;
 use stoa_exec::scheduler::Workers;
 use stoa_exec::write::{StagedWrite, add_addresses};
-use stoa_plan::codec::decode_write;
+use stoa_plan::internal::decode_operator;
 use stoa_plan::write::WriteKind;
 use stoa_rpc::ipc::read_rows;
 use stoa_rpc::leaf::{Delivery, WriteSetup};
@@ -43,9 +43,9 @@ impl Writes {
         if owners.iter().any(|owner| *owner as usize >= addresses.len()) {
             return Err(Failure::new(FailureKind::Fatal, "a write operator targets an unknown leaf"));
         }
-        let operator = decode_write(&operator).map_err(|e| Failure::new(FailureKind::User, e.to_string()))?;
+        let operator = decode_operator(&operator, &[]).map_err(|e| Failure::new(FailureKind::User, e.to_string()))?;
         let seed = stoa_columnstore::checksum(&number.to_le_bytes()) as u32;
-        let write = StagedWrite::new(decode_definition(&definition)?, operator, (ordinals, owners.len() as u32), seed, ctx)?;
+        let write = StagedWrite::changing(decode_definition(&definition)?, operator, (ordinals, owners.len() as u32), seed, ctx)?;
         let inserts = write.operator().steps.iter().all(|step| matches!(step.kind, WriteKind::Insert | WriteKind::Upsert(_)));
         let spread = (spreads && inserts && write.def().shard_key.is_empty()).then(|| AtomicU64::new(seed.into()));
         let staging = Arc::new(Staging {

@@ -8,7 +8,8 @@ use stoa_columnstore::{TableDef, encode_definition};
 use stoa_engine::{Result, WriteSession};
 use stoa_exec::write::{IdDemand, IdRange, WriteCounts, id_columns};
 use stoa_exec::{CancelToken, Progress};
-use stoa_plan::codec::encode_write;
+use stoa_plan::internal::encode_operator;
+use stoa_plan::write::internal::ChangedColumns;
 use stoa_plan::write::{DistributedWrite, WriteKind};
 use stoa_plan::{Node, Plan, Query};
 use stoa_rpc::FailureKind;
@@ -44,7 +45,7 @@ impl ClusterTransaction {
         if !own.blind {
             if self.spans_databases(write) { own.pin().map(drop) } else { own.will_read(&leaves) }?;
         }
-        let setup = self.write_setup(write, def, cancel)?;
+        let setup = self.write_setup(write, &session.changed_columns(), def, cancel)?;
         let open = self.open_write(write, &leaves, &setup)?;
         for (step, input) in (0..).zip(&write.inputs) {
             let (over, steps) = ((self.home.clone(), (!own.blind).then_some(own)), &write.operator.steps);
@@ -149,7 +150,13 @@ impl ClusterTransaction {
         Some(leaves.into_iter().map(|(address, _)| address).collect())
     }
 
-    pub(super) fn write_setup(&self, write: &DistributedWrite, def: &TableDef, cancel: &CancelToken) -> Result<WriteSetup> {
+    pub(super) fn write_setup(
+        &self,
+        write: &DistributedWrite,
+        changed: &ChangedColumns,
+        def: &TableDef,
+        cancel: &CancelToken,
+    ) -> Result<WriteSetup> {
         let addresses: Vec<String> = self.database().serving().into_iter().cloned().collect();
         // No row goes to an offline partition, and a leaf refuses those of partitions that it does not have.
         let owner =
@@ -158,7 +165,7 @@ impl ClusterTransaction {
             write: self.shared.numbers.next(self.shared.admin.node()),
             limits: limits(cancel),
             definition: encode_definition(def),
-            operator: encode_write(&write.operator).map_err(|e| stoa_exec::Error::User(e.to_string()))?,
+            operator: encode_operator(&write.operator, changed).map_err(|e| stoa_exec::Error::User(e.to_string()))?,
             owners: self.database().masters.iter().map(owner).collect(),
             addresses,
             min_segment_bytes: 0,

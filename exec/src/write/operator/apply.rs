@@ -9,6 +9,7 @@ use arrow::array::RecordBatch;
 use stoa_columnstore::{RowSet, address_in_partition, partition_of_address};
 use stoa_plan::write::WriteKind;
 
+use super::update::Update;
 use super::{Operator, Returns, Staged, WriteCounts};
 use crate::Error;
 use crate::write::host::{WriteError, WriteHost};
@@ -18,7 +19,7 @@ use crate::write::{UpsertCounts, WriteTarget, addresses, equal_rows, malformed, 
 /// Deleted rows that are read at a time for RETURNING.
 const READ_ROWS: usize = 8192;
 
-type Target<'a, E> = dyn WriteTarget<Error = E> + 'a;
+pub(super) type Target<'a, E> = dyn WriteTarget<Error = E> + 'a;
 
 /// Where the changes go.
 pub(in crate::write) enum Targets<'a, E> {
@@ -35,6 +36,16 @@ impl<E> Targets<'_, E> {
             Targets::Partitions(open) => work(&mut *open(partition)?),
         }
     }
+}
+
+/// The new rows of a step in a partition.
+struct Input<'a> {
+    partition: u32,
+    step: usize,
+    checks_keys: bool,
+    spool: &'a Spool,
+    /// It writes the rows instead, if they are those of an update that keeps some columns.
+    update: Option<Update>,
 }
 
 impl Operator {
@@ -76,19 +87,23 @@ impl Operator {
     ) -> Result<(WriteCounts, BTreeSet<u32>), E> {
         let (unchanged, is_whole) = (staged.unchanged.unwrap_or(0), matches!(targets, Targets::Whole(_)));
         let mut counts = WriteCounts { removed: staged.deleted.len(), unchanged, ..WriteCounts::default() };
-        let (mut spools, mut changed) = (vec![], BTreeSet::new());
+        let (mut inputs, mut changed) = (vec![], BTreeSet::new());
         for (&(partition, step), spool) in &mut staged.rows {
             let kind = &self.program.steps.get(step as usize).ok_or_else(|| malformed("an unknown step"))?.kind;
-            if let WriteKind::Update { joined, .. } = kind {
+            let (own, mut update) = ((!is_whole).then_some(partition), None);
+            if let WriteKind::Update { joined, keeps_keys } = kind {
                 if *joined {
-                    spool.remove_repeats(&self.program.def, &self.ctx, &self.memory)?;
+                    spool.remove_repeats(&self.program.shape, &self.ctx, &self.memory)?;
                 }
                 if self.reports.unchanged && staged.unchanged.is_none() {
-                    let own = (!is_whole).then_some(partition);
                     counts.unchanged += targets.with(partition, |target| self.unchanged(target, own, spool))?;
                 }
+                if *keeps_keys && !self.program.changed.ordinals.is_empty() {
+                    update = Some(targets.with(partition, |target| Update::plan(self, target, own, spool))?);
+                }
             }
-            spools.push((partition, !matches!(kind, WriteKind::Update { keeps_keys: true, .. }), step as usize, &*spool));
+            let checks_keys = !matches!(kind, WriteKind::Update { keeps_keys: true, .. });
+            inputs.push(Input { partition, step: step as usize, checks_keys, spool, update });
         }
         for (step, rows) in &staged.deleted_by_step {
             targets.with(0, |target| return_stored(target, *step, rows, returns))?;
@@ -113,11 +128,14 @@ impl Operator {
         } else if self.program.steps.iter().any(|step| step.prefix() > 0) {
             delete(0, &staged.deleted)?;
         }
+        for Input { partition, update, .. } in &mut inputs {
+            update.iter_mut().try_for_each(|update| targets.with(*partition, |target| update.patch(self, target)))?;
+        }
         // Unchecked rows go first, so that the other rows are checked against them.
-        spools.sort_by_key(|(partition, checks_keys, ..)| (*partition, *checks_keys));
-        for (partition, _, step, spool) in spools {
-            let written = targets.with(partition, |target| self.write(target, step, spool, host, returns))?;
-            changed.extend((written.inserted + written.updated > 0).then_some(partition));
+        inputs.sort_by_key(|input| (input.partition, input.checks_keys));
+        for input in inputs {
+            let written = targets.with(input.partition, |target| self.write(target, &input, host, returns))?;
+            changed.extend((written.inserted + written.updated > 0).then_some(input.partition));
             counts += written;
         }
         Ok((counts, changed))
@@ -125,14 +143,16 @@ impl Operator {
 
     /// A row that comes from another partition has a new shard key, and needs no comparison.
     fn unchanged<E: WriteError>(&self, target: &Target<'_, E>, partition: Option<u32>, spool: &Spool) -> Result<u64, E> {
+        let (positions, changed) = (self.program.changed_positions(), &self.program.changed.ordinals);
         let count = |rows: crate::Result<RecordBatch>| -> Result<u64, E> {
-            let mut rows = rows?;
+            let mut rows = rows?.project(&positions).map_err(Error::from)?;
             if let Some(own) = partition {
                 rows = with_address(&rows, |address| partition_of_address(address) == own)?;
             }
             let local = |address| if partition.is_some() { address_in_partition(address, 0) } else { address };
             let old: Vec<u64> = addresses(&rows)?.into_iter().map(local).collect();
-            Ok(equal_rows(&target.read(&old)?, &rows.columns()[1..])?)
+            let old = if changed.is_empty() { target.read(&old) } else { target.read_columns(&old, changed) }?;
+            Ok(equal_rows(&old, &rows.columns()[1..])?)
         };
         spool.batches(&self.ctx).map(count).sum()
     }
@@ -140,8 +160,7 @@ impl Operator {
     fn write<E: WriteError>(
         &self,
         target: &mut Target<'_, E>,
-        at: usize,
-        spool: &Spool,
+        &Input { step: at, spool, ref update, .. }: &Input<'_>,
         host: &dyn WriteHost<E>,
         returns: &mut Returns<'_, E>,
     ) -> Result<WriteCounts, E> {
@@ -156,6 +175,13 @@ impl Operator {
                     returns(at, &rows)?;
                 }
                 Ok(WriteCounts { proposed: count, inserted: count, ..none })
+            }
+            WriteKind::Update { .. } if let Some(update) = update => {
+                update.insert(self, target)?;
+                if self.reports.rows {
+                    batches.try_for_each(|rows| returns(at, &rows?))?;
+                }
+                Ok(WriteCounts { updated: count, ..none })
             }
             WriteKind::Update { keeps_keys, .. } => {
                 for rows in batches {

@@ -4,6 +4,7 @@
 //! Old rows are collected in a bitmap, and new ones in spools that overflow to disk.
 
 mod apply;
+mod update;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

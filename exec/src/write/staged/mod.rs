@@ -16,6 +16,7 @@ use arrow::compute::take_record_batch;
 use parking_lot::Mutex;
 use stoa_columnstore::{RowNames, RowSet, TableDef, conform, partition_of_address};
 use stoa_error::Failure;
+use stoa_plan::write::internal::ChangedColumns;
 use stoa_plan::write::{IdRule, LeafOperator, WriteKind, WriteStep};
 
 use super::bad_row::Piece;
@@ -110,6 +111,25 @@ impl StagedWrite {
         seed: u32,
         ctx: QueryContext,
     ) -> Result<StagedWrite> {
+        StagedWrite::changing(def, (operator, ChangedColumns::default()), (own, partitions), seed, ctx)
+    }
+
+    /// The same with the columns that its updates change.
+    ///
+    /// # Errors
+    /// As [`StagedWrite::new`].
+    #[doc(hidden)]
+    pub fn changing(
+        def: TableDef,
+        (operator, changed): (LeafOperator, ChangedColumns),
+        (own, partitions): (Vec<u32>, u32),
+        seed: u32,
+        ctx: QueryContext,
+    ) -> Result<StagedWrite> {
+        let moves_rows = def.shard_key.iter().any(|at| changed.ordinals.contains(at));
+        if changed.is_projected && (moves_rows || !operator.returned.is_empty()) {
+            return Err(malformed("an update without the columns that it needs"));
+        }
         let mut keys = def.shard_key.iter().chain(def.unique_keys.iter().flat_map(|key| &key.columns));
         if def.reference || def.columns.is_empty() || partitions == 0 || keys.any(|key| *key as usize >= def.columns.len()) {
             return Err(malformed("an unsupported table"));
@@ -120,7 +140,7 @@ impl StagedWrite {
         let spread = AtomicU64::new(u64::from(seed) * ROUND_ROBIN_ROWS);
         let waiting = Waiting::new(id_columns(&def).count() + operator.nextval.len(), &ctx);
         let returned = (Mutex::default(), Mutex::new(ctx.memory.reserve("RETURNING")));
-        let options = ProgramOptions { affects_once: operator.affects_once, ..ProgramOptions::default() };
+        let options = ProgramOptions { affects_once: operator.affects_once, changed, ..ProgramOptions::default() };
         let program = Arc::new(WriteProgram::compile(Arc::new(def), &steps, options, &ctx)?);
         let changes =
             Operator::new(program, Reports { unchanged: operator.counts_unchanged, rows: !operator.returned.is_empty() }, ctx);
@@ -142,13 +162,17 @@ impl StagedWrite {
         self.changes.context()
     }
 
+    fn shape(&self) -> &TableDef {
+        &self.changes.program().shape
+    }
+
     fn host(&self) -> Leaf<'_> {
         Leaf(self)
     }
 
     /// The step with a number, if the rows have its columns.
     fn step(&self, number: u32, rows: &RecordBatch) -> Result<&Step> {
-        let width = |step: &Step| step.prefix() + if step.kind == WriteKind::Delete { 0 } else { self.def().columns.len() };
+        let width = |step: &Step| step.prefix() + if step.kind == WriteKind::Delete { 0 } else { self.shape().columns.len() };
         self.changes
             .program()
             .steps
@@ -187,16 +211,16 @@ impl StagedWrite {
     /// If they are not rows of the step.
     pub fn route_received(&self, step: u32, rows: &RecordBatch) -> Result<Vec<(u32, RecordBatch)>> {
         let (address, values) = rows.columns().split_at(self.step(step, rows)?.prefix());
-        if values.iter().map(|values| values.data_type()).eq(self.def().columns.iter().map(|column| &column.ty)) {
+        if values.iter().map(|values| values.data_type()).eq(self.shape().columns.iter().map(|column| &column.ty)) {
             return self.split(address, values);
         }
-        self.split(address, conform(self.def(), &unnamed(values.iter().cloned())?, RowNames::default())?.columns())
+        self.split(address, conform(self.shape(), &unnamed(values.iter().cloned())?, RowNames::default())?.columns())
     }
 
-    /// Without a shard key, an updated row stays in its partition, and a new one on its leaf.
+    /// Without a shard key among the values, an updated row stays in its partition, and a new one on its leaf.
     fn split(&self, address: &[ArrayRef], values: &[ArrayRef]) -> Result<Vec<(u32, RecordBatch)>> {
         let all = unnamed(address.iter().chain(values).cloned())?;
-        let by_partition = if !self.def().shard_key.is_empty() {
+        let by_partition = if !self.shape().shard_key.is_empty() {
             self.def().rows_by_partition(values, self.partitions as usize)
         } else if address.is_empty() {
             let turn = self.spread.fetch_add(all.num_rows() as u64, Ordering::Relaxed) / ROUND_ROBIN_ROWS;

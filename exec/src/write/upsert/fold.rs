@@ -3,8 +3,10 @@
 //! Updates are deferred and evaluated in rounds: round n has the n-th update of every row. That equals row-by-row execution unless an
 //! update changes a key that another input row has. The caller then folds again without deferring.
 
-use arrow::array::{Array, ArrayRef, RecordBatch, UInt32Array, UInt64Array};
-use arrow::compute::{interleave, take_arrays};
+use std::collections::HashMap;
+
+use arrow::array::{Array, ArrayRef, RecordBatch, UInt32Array, UInt64Array, make_comparator};
+use arrow::compute::{SortOptions, interleave, take_arrays};
 use stoa_columnstore::{RowNames, TableDef, conform};
 use stoa_plan::write::ConflictAction;
 
@@ -192,6 +194,32 @@ impl<'a, E: From<Error> + From<stoa_columnstore::Error>> Fold<'a, E> {
         let mut rows: Vec<_> = self.slots.iter().filter_map(|slot| slot.input.zip(slot.version)).collect();
         rows.sort_unstable();
         rows.into_iter().filter(|(_, (source, _))| *source != EXISTING).map(|(row, version)| (version, self.number(row))).unzip()
+    }
+
+    /// Pairs of a position among the [`Fold::final_versions`] and the existing row that it replaces, if that was read.
+    pub fn replaced(&self, last: &[Version]) -> Vec<(usize, usize)> {
+        let (old, mut pairs) = (&self.sources[EXISTING], Vec::new());
+        let positions: HashMap<Version, usize> = last.iter().copied().zip(0..).collect();
+        for (existing, slot) in self.slots.iter().enumerate().take(old.first().map_or(0, Array::len)) {
+            pairs.extend(slot.version.and_then(|version| positions.get(&version)).map(|position| (*position, existing)));
+        }
+        pairs.sort_unstable();
+        pairs
+    }
+
+    /// The ordinals of the columns in which any of these pairs differs.
+    pub fn changed(&self, last: &[Version], pairs: &[(usize, usize)]) -> Result<Vec<u32>> {
+        let mut changed = Vec::new();
+        for (ordinal, old) in (0..).zip(&self.sources[EXISTING]) {
+            for run in pairs.chunk_by(|a, b| last[a.0].0 == last[b.0].0) {
+                let compare = make_comparator(&self.sources[last[run[0].0].0][ordinal as usize], old, SortOptions::default())?;
+                if run.iter().any(|(position, existing)| compare(last[*position].1, *existing).is_ne()) {
+                    changed.push(ordinal);
+                    break;
+                }
+            }
+        }
+        Ok(changed)
     }
 
     /// The columns of one or more versions.

@@ -6,6 +6,7 @@ mod pending;
 
 use arrow::array::{ArrayRef, RecordBatch, UInt32Array};
 use arrow::compute::{concat_batches, take_record_batch};
+use stoa_columnstore::internal::Replaced;
 use stoa_columnstore::{RowNames, RowSet, TableDef, conform};
 use stoa_error::internal::{Place, Problem};
 use stoa_plan::write::{ConflictAction, OnConflict};
@@ -157,7 +158,14 @@ impl<E: From<Error> + From<stoa_columnstore::Error>> Upsert<'_, E> {
             if !obsolete.is_empty() {
                 target.delete(&obsolete)?;
             }
-            if may_collide { target.insert(&rows, &mut numbers.into_iter()) } else { target.reinsert(&rows) }?;
+            if may_collide {
+                target.insert(&rows, &mut numbers.into_iter())?;
+            } else {
+                let pairs = fold.replaced(&last);
+                let changed = fold.changed(&last, &pairs)?;
+                let older = Vec::from_iter(pairs.into_iter().map(|(row, at)| (row, existing.addresses[at])));
+                target.reinsert_versions(&rows, Replaced { rows: &older, changed: &changed })?;
+            }
         }
         written(if all == last { rows } else { batch(&all)? })?;
         Ok(Some(fold.counts))

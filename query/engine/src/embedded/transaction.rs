@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use arrow::array::{ArrayRef, RecordBatch};
+use stoa_columnstore::internal::Replaced;
 use stoa_columnstore::{RowNames, RowSet, Savepoint, Table, TableDef};
 use stoa_exec::internal::{ParameterValues, PreparedQuery};
 use stoa_exec::write::{reserve_buffer, spill_threshold};
@@ -117,6 +118,21 @@ impl Transaction for EmbeddedTransaction {
     fn reinsert(&mut self, table: &str, batch: &RecordBatch) -> Result<u64> {
         let rows = self.transaction.reinsert(&self.names.kept(table), batch, RowNames::default())?;
         self.added(rows)
+    }
+
+    fn storage(&self, table: &str) -> Option<(&stoa_columnstore::Transaction, String)> {
+        Some((&self.transaction, self.names.kept(table).into()))
+    }
+
+    fn reinsert_versions(&mut self, table: &str, batch: &RecordBatch, replaced: Replaced<'_>) -> Result<u64> {
+        let rows = self.transaction.reinsert_versions(&self.names.kept(table), batch, replaced)?;
+        self.added(rows)
+    }
+
+    fn patch(&mut self, table: &str, addresses: &[u64], changed: &[u32], values: &[ArrayRef]) -> Result<()> {
+        let table = self.names.kept(table);
+        self.rows += addresses.len() as u64;
+        Ok(self.workers.scheduler.workers().install(|| self.transaction.patch(&table, addresses, changed, values))?)
     }
 
     fn bulk_insert(

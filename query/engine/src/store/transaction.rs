@@ -4,11 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arrow::array::{ArrayRef, RecordBatch};
+use stoa_columnstore::internal::Replaced;
 use stoa_columnstore::{RowSet, TableDef};
 use stoa_exec::internal::{ParameterValues, PreparedQuery};
 use stoa_exec::write::{IdDemand, IdRange, WriteCounts};
 use stoa_exec::{Answer, CancelToken, FoundResult, Profile, Progress, QueryContext, QueryResult, ResultSink, SmallQuery};
 use stoa_plan::write::DistributedWrite;
+use stoa_plan::write::internal::ChangedColumns;
 use stoa_plan::{Literal, ParameterId, Query};
 
 use super::small_write::{SmallOutcome, SmallRun};
@@ -30,6 +32,12 @@ pub trait WriteSession {
     /// # Errors
     /// Those of its expressions; if the result exceeds the memory limit.
     fn take_returned(&mut self, rows: &RecordBatch) -> Result<()>;
+
+    /// The columns that the updates of the operator may change.
+    #[doc(hidden)]
+    fn changed_columns(&self) -> ChangedColumns {
+        ChangedColumns::default()
+    }
 }
 
 /// A batch of a pipeline, divided among the leaves.
@@ -195,6 +203,24 @@ pub trait Transaction: Send {
     /// If a row does not fit.
     fn reinsert(&mut self, table: &str, batch: &RecordBatch) -> Result<u64> {
         self.insert(table, batch)
+    }
+
+    /// The transaction of the data directory, if the store is one, and the name of a table there.
+    #[doc(hidden)]
+    fn storage(&self, _table: &str) -> Option<(&stoa_columnstore::Transaction, String)> {
+        None
+    }
+
+    /// As [`Transaction::reinsert`], with what the rows have in common with the deleted ones.
+    #[doc(hidden)]
+    fn reinsert_versions(&mut self, table: &str, batch: &RecordBatch, _replaced: Replaced<'_>) -> Result<u64> {
+        self.reinsert(table, batch)
+    }
+
+    /// As [`stoa_columnstore::Transaction::patch`], if it has a [`Transaction::storage`].
+    #[doc(hidden)]
+    fn patch(&mut self, table: &str, _addresses: &[u64], _changed: &[u32], _values: &[ArrayRef]) -> Result<()> {
+        Err(crate::Error::Invalid(format!("the segments of table '{table}' are not in this process")))
     }
 
     /// Inserts many rows that have passed [`crate::conform`], and returns their number. The store may write them straight to segments, so

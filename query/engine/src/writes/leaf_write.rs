@@ -9,6 +9,7 @@ use stoa_columnstore::TableDef;
 use stoa_error::{Cause, FailureKind};
 use stoa_exec::CancelToken;
 use stoa_exec::write::{IdDemand, IdRange, WriteCounts, id_columns};
+use stoa_plan::write::internal::ChangedColumns;
 use stoa_plan::write::{DistributedWrite, WriteKind, WriteStep};
 use stoa_plan::{Literal, ParameterId, Query};
 
@@ -28,6 +29,7 @@ pub(crate) struct LeafWrite {
     sequences: Vec<String>,
     /// It has casts, whose failures older leaves do not locate. The session then runs the statement, and does.
     hides_bad_values: bool,
+    changed: ChangedColumns,
 }
 
 impl LeafWrite {
@@ -50,7 +52,7 @@ impl LeafWrite {
         }
         queries.into_iter().filter(|_| !values.is_empty()).for_each(|query| *query = query.with_values(values));
         let hides_bad_values = plan.program.has_casts() && writes.store().has_old_leaf_writes();
-        Some(LeafWrite { plan: write, sequences, hides_bad_values })
+        Some(LeafWrite { plan: write, sequences, hides_bad_values, changed: plan.program.changed().clone() })
     }
 
     /// The same for a distributed query that has all columns of the table. The session reports any error of compiling.
@@ -214,6 +216,10 @@ impl WriteSession for Host<'_> {
 
     fn take_returned(&mut self, rows: &RecordBatch) -> Result<()> {
         self.returned.push_projected(rows)
+    }
+
+    fn changed_columns(&self) -> ChangedColumns {
+        self.write.changed.clone()
     }
 }
 

@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use arrow::array::{ArrayRef, RecordBatch};
+use stoa_columnstore::internal::Replaced;
 use stoa_columnstore::{RowNames, RowSet, TableDef};
 use stoa_error::FailureKind;
 use stoa_exec::write::WriteTarget;
@@ -57,6 +58,26 @@ impl WriteTarget for Target<'_> {
 
     fn reinsert(&mut self, rows: &RecordBatch) -> Result<()> {
         self.transaction.reinsert(&self.def.name, rows).map(drop)
+    }
+
+    fn reinsert_versions(&mut self, rows: &RecordBatch, replaced: Replaced<'_>) -> Result<()> {
+        self.transaction.reinsert_versions(&self.def.name, rows, replaced).map(drop)
+    }
+
+    fn read_columns(&self, addresses: &[u64], ordinals: &[u32]) -> Result<Vec<ArrayRef>> {
+        match self.transaction.storage(&self.def.name) {
+            Some((storage, table)) => Ok(storage.read_columns(&table, addresses, Some(ordinals))?),
+            None => self.read(addresses).map(|all| ordinals.iter().map(|at| all[*at as usize].clone()).collect()),
+        }
+    }
+
+    fn patch_memory(&self, address: u64, rows: u64, changed: &[u32]) -> Result<Option<usize>> {
+        let Some((storage, table)) = self.transaction.storage(&self.def.name) else { return Ok(None) };
+        Ok(storage.patch_memory(&table, address, rows, changed)?)
+    }
+
+    fn patch(&mut self, addresses: &[u64], changed: &[u32], values: &[ArrayRef]) -> Result<()> {
+        self.transaction.patch(&self.def.name, addresses, changed, values)
     }
 }
 
@@ -148,5 +169,9 @@ impl WriteTarget for Located<'_> {
 
     fn reinsert(&mut self, rows: &RecordBatch) -> Result<()> {
         self.0.reinsert(rows)
+    }
+
+    fn reinsert_versions(&mut self, rows: &RecordBatch, replaced: Replaced<'_>) -> Result<()> {
+        self.0.reinsert_versions(rows, replaced)
     }
 }

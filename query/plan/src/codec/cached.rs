@@ -10,10 +10,10 @@ use stoa_schema::internal::statement_capnp::{arguments, small_write};
 use stoa_schema::limits;
 
 use super::types::{decode_literal, encode_literal};
-use super::write::decode_write_with;
-use super::{CodecError, budget, decode_with, encode, encode_write};
+use super::write::{decode_operator, encode_operator};
+use super::{CodecError, budget, decode_with, encode};
 use crate::write::LeafOperator;
-use crate::write::internal::Casts;
+use crate::write::internal::{Casts, ChangedColumns};
 use crate::{ColumnId, Expr, Field, Literal, Node, ParameterId, Plan, Query, Values};
 
 /// The message of a plan, under an id that no other plan has.
@@ -78,6 +78,8 @@ pub struct SmallWrite {
     pub definition: Vec<u8>,
     /// Has one step.
     pub operator: LeafOperator,
+    /// Of an UPDATE.
+    pub changed: ChangedColumns,
     /// `None` for an upsert, whose rows come with the call.
     pub source: Option<Query>,
     /// The assignment cast of the source.
@@ -95,7 +97,7 @@ impl SmallWrite {
         let mut message = Builder::new_default();
         let mut to = message.init_root::<small_write::Builder<'_>>();
         to.set_definition(&self.definition);
-        to.set_operator(&encode_write(&self.operator)?);
+        to.set_operator(&encode_operator(&self.operator, &self.changed)?);
         to.set_old_columns(&Vec::from_iter(self.old_columns.iter().map(|ordinal| *ordinal as u32))[..])?;
         if let Some(source) = &self.source {
             to.set_source(&encode(source)?);
@@ -113,9 +115,11 @@ impl SmallWrite {
     pub fn decode(bytes: &[u8], values: &[(ParameterId, Literal)]) -> Result<SmallWrite, CodecError> {
         let message = serialize::read_message(bytes, limits::plan_reader_options(bytes.len()))?;
         let from = message.get_root::<small_write::Reader<'_>>()?;
+        let (operator, changed) = decode_operator(from.get_operator()?, values)?;
         Ok(SmallWrite {
             definition: from.get_definition()?.to_vec(),
-            operator: decode_write_with(from.get_operator()?, values)?,
+            operator,
+            changed,
             source: from.has_source().then(|| decode_with(from.get_source()?, values)).transpose()?,
             casts: from.has_casts().then(|| casts_of(&decode_with(from.get_casts()?, values)?)).transpose()?,
             old_columns: from.get_old_columns()?.iter().map(|ordinal| ordinal as usize).collect(),

@@ -5,6 +5,7 @@ use stoa_schema::limits::{self, MAX_PLAN_BYTES};
 use stoa_schema::plan_capnp::{ConflictAction as Sent, IdRule as SentRule, row_rules, write_operator, write_step};
 
 use super::{CodecError, budget, decode_with, encode, newer};
+use crate::write::internal::ChangedColumns;
 use crate::write::{ConflictAction, IdRule, LeafOperator, OnConflict, RowRules, WriteKind, WriteStep};
 use crate::{Literal, ParameterId};
 
@@ -13,6 +14,14 @@ use crate::{Literal, ParameterId};
 /// # Errors
 /// As [`encode`].
 pub fn encode_write(operator: &LeafOperator) -> Result<Vec<u8>, CodecError> {
+    encode_operator(operator, &ChangedColumns::default())
+}
+
+/// The same with the columns that it changes.
+///
+/// # Errors
+/// As [`encode`].
+pub fn encode_operator(operator: &LeafOperator, changed: &ChangedColumns) -> Result<Vec<u8>, CodecError> {
     let mut message = capnp::message::Builder::new_default();
     let mut root = message.init_root::<write_operator::Builder<'_>>();
     root.set_affects_once(operator.affects_once);
@@ -20,6 +29,10 @@ pub fn encode_write(operator: &LeafOperator) -> Result<Vec<u8>, CodecError> {
     root.set_bulk(operator.bulk);
     root.set_returned(&operator.returned[..])?;
     root.set_nextval(&operator.nextval[..])?;
+    if !changed.ordinals.is_empty() {
+        root.set_changed(&changed.ordinals[..])?;
+        root.set_projected(changed.is_projected);
+    }
     let mut steps = root.init_steps(budget::list("write steps", operator.steps.len())?);
     (0..).zip(&operator.steps).try_for_each(|(at, step)| encode_step(step, steps.reborrow().get(at)))?;
     let bytes = serialize::write_message_to_words(&message);
@@ -77,23 +90,28 @@ fn encode_rules(rules: &RowRules, mut to: row_rules::Builder<'_>) -> Result<(), 
 /// # Errors
 /// As [`super::decode`].
 pub fn decode_write(bytes: &[u8]) -> Result<LeafOperator, CodecError> {
-    decode_write_with(bytes, &[])
+    Ok(decode_operator(bytes, &[])?.0)
 }
 
-pub(super) fn decode_write_with(bytes: &[u8], values: &[(ParameterId, Literal)]) -> Result<LeafOperator, CodecError> {
+/// The inverse of [`encode_operator`], validated for parameters of the types of `values`.
+///
+/// # Errors
+/// As [`super::decode`].
+pub fn decode_operator(bytes: &[u8], values: &[(ParameterId, Literal)]) -> Result<(LeafOperator, ChangedColumns), CodecError> {
     budget::length("bytes", bytes.len(), MAX_PLAN_BYTES)?;
     let message = serialize::read_message(bytes, limits::plan_reader_options(bytes.len()))?;
     let from = message.get_root::<write_operator::Reader<'_>>()?;
     let steps = from.get_steps()?;
     budget::list("write steps", steps.len() as usize)?;
-    Ok(LeafOperator {
+    let operator = LeafOperator {
         steps: steps.iter().map(|step| decode_step(step, values)).collect::<Result<_, _>>()?,
         affects_once: from.get_affects_once(),
         counts_unchanged: from.get_counts_unchanged(),
         bulk: from.get_bulk(),
         nextval: from.get_nextval()?.iter().collect(),
         returned: from.get_returned()?.iter().collect(),
-    })
+    };
+    Ok((operator, ChangedColumns { ordinals: from.get_changed()?.iter().collect(), is_projected: from.get_projected() }))
 }
 
 fn decode_step(from: write_step::Reader<'_>, values: &[(ParameterId, Literal)]) -> Result<WriteStep, CodecError> {
@@ -147,7 +165,9 @@ mod tests {
         let ids = vec![IdRule::Always, IdRule::IfNull, IdRule::IfNullOrZero];
         steps.push(WriteStep { kind: upsert, rules: rules.clone(), assignments: Some((program, rules)), ids });
         let operator = LeafOperator { steps, affects_once: true, nextval: vec![3], returned: vec![2], ..LeafOperator::default() };
-        let bytes = encode_write(&operator).unwrap();
+        let changed = ChangedColumns { ordinals: vec![1, 3], is_projected: true };
+        let bytes = encode_operator(&operator, &changed).unwrap();
+        assert_eq!(decode_operator(&bytes, &[]).unwrap().1, changed);
         assert_eq!(decode_write(&bytes).unwrap(), operator);
         for at in 0..bytes.len() {
             assert!(decode_write(&bytes[..at]).is_err());

@@ -9,6 +9,15 @@ use super::WriteKind;
 
 pub use super::casts::{Casts, split_casts};
 
+/// The columns that the updates of an operator may change. Storage does not write the others again.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ChangedColumns {
+    /// Ascending. Empty if they are not known.
+    pub ordinals: Vec<u32>,
+    /// The only step is an update without rules, and its input has just these columns after the address.
+    pub is_projected: bool,
+}
+
 /// The columns that a step reads of tagged rows with `width` columns.
 #[must_use]
 pub fn step_columns(kind: &WriteKind, width: usize) -> Range<usize> {

@@ -6,6 +6,7 @@
 mod assigned_ids;
 mod old_values;
 mod placement;
+mod projection;
 mod steps;
 mod stream;
 
@@ -16,11 +17,11 @@ use arrow::datatypes::Schema;
 use stoa_columnstore::TableDef;
 use stoa_exec::internal::PreparedQuery;
 use stoa_exec::write::id_columns;
-use stoa_exec::write::internal::{ProgramOptions, RowMap, WriteProgram};
+use stoa_exec::write::internal::{ProgramOptions, RowMap, WriteProgram, input_shape};
 use stoa_exec::{CancelToken, QueryContext};
 use stoa_plan::functions::{Function, JsonFunction, MySqlFunction};
 use stoa_plan::write::internal::split_casts;
-use stoa_plan::write::{Write, WriteKind, ordered_by_address};
+use stoa_plan::write::{Write, WriteKind, WriteStep, is_point_write, ordered_by_address};
 use stoa_plan::{ColumnId, Expr, Node, Plan, Query};
 use stoa_sql::internal::{BoundMerge, LiteralRows, StepKind, bind_merge_steps};
 use stoa_sql::{Catalog, Delete, Insert, Merge, OnDuplicate, Statement, Update};
@@ -163,14 +164,24 @@ impl<'a> Compiler<'a> {
         let view = self.queries.view();
         check_assigned(&self.def, &update.assigned)?;
         let bound = stoa_sql::bind_update(update, &view)?;
-        let query = self.source(if update.joined { ordered_by_address(bound) } else { bound })?;
+        let bound = if update.joined { ordered_by_address(bound) } else { bound };
+        let mut query = self.queries.physical(bound.clone())?;
         let kind = update_kind(&self.def, &update.assigned, update.joined);
         let mut draft = Draft::new(Verb::Update, vec![Clause { kind, columns: &update.assigned }]);
         if assigned_ids::may_be_new(&self.def, &update.assigned, &query, None) {
             draft.options.assigned_ids = numbers::assigned_ids(&self.def, &update.assigned);
         }
         draft.returning = self.returning(update.returning.then(|| update.bind_returning(&view)).transpose()?)?;
-        self.with_query(draft, query, None)
+        draft.options.changed = projection::changed_columns(&self.def, &update.assigned);
+        let steps = self.steps(&draft)?;
+        // The rows of a point write are stored whole, and its lookup reads them fastest.
+        if !is_point_write(&query) && projection::is_possible(self.queries.store(), &self.def, &draft, &steps) {
+            draft.options.changed.is_projected = true;
+            query = self.source(projection::projected(bound, &draft.options.changed.ordinals))?;
+        } else if self.optimize.is_some() {
+            query = self.source(bound)?;
+        }
+        self.with_steps(draft, &steps, query, None)
     }
 
     fn delete(self, delete: &Delete) -> Result<Compiled> {
@@ -204,6 +215,7 @@ impl<'a> Compiler<'a> {
             *kind == StepKind::Update && assigned_ids::may_be_new(&def, &merge.assigned, &bound, (steps.len() > 1).then_some(at))
         });
         draft.options.affects_once = true;
+        draft.options.changed = projection::changed_columns(&def, &merge.assigned);
         if assigns_new_ids {
             draft.options.assigned_ids = numbers::assigned_ids(&def, &merge.assigned);
         }
@@ -230,19 +242,24 @@ impl<'a> Compiler<'a> {
     }
 
     /// Finishes a plan whose source is a distributed query. The session runs `own` instead, if there is one.
-    fn with_query(self, mut draft: Draft<'_>, query: Query, own: Option<Query>) -> Result<Compiled> {
+    fn with_query(self, draft: Draft<'_>, query: Query, own: Option<Query>) -> Result<Compiled> {
         let steps = self.steps(&draft)?;
-        let placement = placement::choose(self.queries, &self.def, &draft, &steps, &query);
+        self.with_steps(draft, &steps, query, own)
+    }
+
+    fn with_steps(self, mut draft: Draft<'_>, steps: &[WriteStep], query: Query, own: Option<Query>) -> Result<Compiled> {
+        let placement = placement::choose(self.queries, &self.def, &draft, steps, &query);
         let mut query = own.unwrap_or(query);
         if draft.clauses.iter().any(|clause| clause.kind != WriteKind::Delete) {
-            draft.options.casts = split_casts(&mut query, self.def.columns.len());
+            draft.options.casts = split_casts(&mut query, input_shape(&self.def, &draft.options.changed).columns.len());
         }
         if let [Clause { kind: WriteKind::Update { joined: false, .. }, columns }] = draft.clauses[..]
             && draft.verb == Verb::Update
+            && !draft.options.changed.is_projected
         {
             draft.options.old_columns = old_values::append(&mut query, &self.def, columns).unwrap_or_default();
         }
-        self.finish(draft, &steps, Source::Query(Box::new(PreparedQuery::shared(Arc::new(query)))), placement)
+        self.finish(draft, steps, Source::Query(Box::new(PreparedQuery::shared(Arc::new(query)))), placement)
     }
 
     fn without_query(self, draft: Draft<'_>, source: Source) -> Result<Compiled> {
@@ -250,13 +267,7 @@ impl<'a> Compiler<'a> {
         self.finish(draft, &steps, source, Placement::Session)
     }
 
-    fn finish(
-        self,
-        draft: Draft<'_>,
-        steps: &[stoa_plan::write::WriteStep],
-        source: Source,
-        placement: Placement,
-    ) -> Result<Compiled> {
+    fn finish(self, draft: Draft<'_>, steps: &[WriteStep], source: Source, placement: Placement) -> Result<Compiled> {
         let small = placement::small_plan(self.queries.store(), &self.def, &draft, steps, &source);
         let Draft { verb, set_list, mut options, mut valid_json, returning, .. } = draft;
         options.assigned_ids.extend(set_list.into_iter().flat_map(|set_list| set_list.assigned_ids));

@@ -11,6 +11,7 @@ use stoa_exec::write::internal::runs_in_stages;
 use stoa_exec::write::{RowProgram, WriteCounts, id_columns};
 use stoa_plan::Query;
 use stoa_plan::internal::SmallWrite;
+use stoa_plan::write::internal::ChangedColumns;
 use stoa_plan::write::{DistributedWrite, LeafOperator, WriteKind, WriteStep, defer_nextval, is_point_write, leaf_input};
 
 use super::steps::{Clause, SetList};
@@ -84,6 +85,7 @@ pub(super) fn small_plan(
     let write = SmallWrite {
         definition: encode_definition(def),
         operator: LeafOperator { steps: steps.to_vec(), ..LeafOperator::default() },
+        changed: draft.options.changed.clone(),
         casts: draft.options.casts.clone().filter(|_| source.is_some()),
         old_columns: draft.options.old_columns.clone(),
         source,
@@ -160,8 +162,10 @@ fn ignores_order(def: &TableDef, clause: &Clause<'_>, returns: bool) -> bool {
 /// Whether storage takes the values of a source as they are.
 fn has_table_types(def: &TableDef, draft: &Draft<'_>, source: &Query) -> bool {
     let prefix = if let [only] = &draft.clauses[..] { usize::from(!only.inserts()) } else { 2 };
-    source.output.len() == prefix + def.columns.len()
-        && !def.columns.iter().zip(&source.output[prefix..]).any(|(column, field)| needs_cast(column, &field.ty.to_arrow()))
+    let ChangedColumns { ordinals, is_projected } = &draft.options.changed;
+    let columns = (0..).zip(&def.columns).filter(|(at, _)| !is_projected || ordinals.contains(at)).map(|(_, column)| column);
+    source.output.len() == prefix + columns.clone().count()
+        && !columns.zip(&source.output[prefix..]).any(|(column, field)| needs_cast(column, &field.ty.to_arrow()))
 }
 
 /// Whether a column stores the result of `nextval` unchanged, and has no sequence of its own that must pass it.
