@@ -2,6 +2,7 @@
 //!
 //! Hashes of keys place rows in partitions and indexes, so the keys of a collation never change. Other rules need another ID and name.
 
+mod characters;
 mod fold;
 mod padding;
 mod prefix;

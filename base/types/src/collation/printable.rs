@@ -130,7 +130,13 @@ impl Collation {
                     start += text.len() + 1;
                 }
             } else {
+                let forms = (!KEYS).then(|| self.folded_forms());
+                bytes.resize(PASS_BYTES, 0);
                 for text in &pass[..count] {
+                    if let Some(form) = forms.and_then(|forms| forms.write(text, &mut bytes)) {
+                        visit(form);
+                        continue;
+                    }
                     general.clear();
                     write(self, text, &mut general);
                     visit(general.as_bytes());
@@ -146,7 +152,8 @@ mod tests {
 
     #[test]
     fn passes_agree_with_single_strings() {
-        let texts: Vec<String> = ('\0'..'\u{180}').flat_map(|c| [c.to_string(), format!("a {c}B  "), String::new()]).collect();
+        let texts: Vec<String> =
+            ('\0'..'\u{180}').flat_map(|c| [c.to_string(), format!("a {c}B  "), format!("é{c}"), String::new()]).collect();
         for collation in Collation::all() {
             let (mut keys, mut folded) = (vec![], vec![]);
             collation.for_each_key(texts.iter().map(String::as_str), |key| keys.push(key.to_vec()));
