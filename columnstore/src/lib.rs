@@ -14,7 +14,7 @@
 //! | Modules | Responsibility |
 //! |---|---|
 //! | `error`, `snapshot_holds`, `clock`, `checksum`, `disk` | Errors, retained and commit timestamps, the file system interface, memory maps |
-//! | `cache` | Memory accounting and eviction of open columns |
+//! | `cache` | Memory accounting and eviction of footers and open columns |
 //! | `predicate`, `values` | Filter conditions; storable types, sizes and shard hashes |
 //! | `encoding` | Compressed columns |
 //! | `index` | Zone maps, bitmap and key indexes, sketches |
@@ -61,6 +61,7 @@ pub mod internal {
     pub use crate::definition::global_keys::{GlobalKey, global_keys, has_global_keys};
     pub use crate::definition::indexes::{TableIndex, ordered_column, table_indexes};
     pub use crate::disk::reserve::Reserve;
+    pub use crate::disk::waiting::without_waiting;
     pub use crate::index::alphabet::Alphabet;
     pub use crate::index::key_encoding::{KeyRanges, MAX_KEY_BYTES};
     pub use crate::index::zone::ZoneMaps;
@@ -69,6 +70,7 @@ pub mod internal {
     pub use crate::segment::NewFile;
     pub use crate::segment::collated_filter::CollatedFilter;
     pub use crate::segment::index_reader::IndexReader;
+    pub use crate::segment::pinned_footer::PinnedFooter;
     pub use crate::table::bounds::ColumnBounds;
     pub use crate::values::widening::widens;
 }

@@ -1,5 +1,6 @@
 //! Predicates over one column, in the column's own terms, evaluated on encoded data.
 
+pub(crate) mod needle;
 mod text;
 
 use std::fmt;
@@ -46,6 +47,26 @@ pub enum Predicate {
     /// decoded values of the rows still selected. It receives an array of the column's canonical type and answers one boolean per
     /// element; NULL counts as false.
     Function(ValueFunction),
+}
+
+#[doc(hidden)]
+impl Predicate {
+    /// The only value of a range, as that of `=`.
+    #[must_use]
+    pub fn point(&self) -> Option<&Datum> {
+        let Predicate::Range { low: Some((low, true)), high: Some(high) } = self else { return None };
+        let is_point = match (low, high) {
+            (Datum::Int(low), (Datum::Int(end), false)) => low.checked_add(1) == Some(*end),
+            (_, (high, is_included)) => *is_included && low == high,
+        };
+        is_point.then_some(low)
+    }
+
+    /// The values of `=` or IN.
+    #[must_use]
+    pub fn points(&self) -> Option<&[Datum]> {
+        if let Predicate::In(values) = self { Some(values) } else { self.point().map(std::slice::from_ref) }
+    }
 }
 
 /// What a [`ValueFunction`] calls.

@@ -84,6 +84,7 @@ mod observed;
 mod on_disk;
 mod operations;
 mod ordered_indexes;
+mod paged_reads;
 mod parquet_files;
 mod parquet_pruning;
 mod parquet_pushdown;

@@ -1,11 +1,14 @@
 //! Ranges, pages and extremes through ordered indexes equal those of a table without indexes.
 
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{Rng, SeedableRng};
 use stoa_engine::Session;
+use stoa_error::FailureKind;
 
-use crate::ddl::{embedded_and_on_leaves, ok, open};
+use crate::ddl::{embedded_and_on_leaves, ok, open, run};
 
 /// Each partition gets a segment with index files.
 const ROWS: u32 = 15_000;
@@ -143,6 +146,56 @@ fn snapshots_agree_beside_writes_merges_and_index_builds() {
             ok(&session, "COMMIT");
         }
     });
+}
+
+/// Runs statements on both tables in one transaction, which begins again if ALTER TABLE interferes.
+fn compare_beside_alter(session: &Session, statements: &[String]) {
+    let attempt = || {
+        run(session, "BEGIN")?;
+        for statement in statements {
+            let [with, without] = ["keyed", "plain"].map(|table| run(session, &statement.replace("$t", table)));
+            assert_eq!(with?, without?, "{statement}");
+        }
+        run(session, "COMMIT")
+    };
+    for _ in 0..100 {
+        let Err(error) = attempt() else { return };
+        assert!(matches!(error.kind(), FailureKind::Altered | FailureKind::Conflict | FailureKind::Retryable), "{error}");
+        ok(session, "ROLLBACK");
+    }
+    panic!("no attempt succeeded: {statements:?}");
+}
+
+#[test]
+fn snapshots_agree_beside_writes_and_alter_table() {
+    let folder = tempfile::tempdir().unwrap();
+    let session = open(folder.path());
+    create(&session);
+    let (store, rounds, is_done) = (session.store(), AtomicU32::new(0), AtomicBool::new(false));
+    let repeat = |seed: u64, statements: &dyn Fn(&mut StdRng) -> Vec<String>| {
+        let (session, rng) = (Session::new(session.store()), &mut StdRng::seed_from_u64(seed));
+        while !is_done.load(Ordering::Relaxed) {
+            compare_beside_alter(&session, &statements(rng));
+        }
+    };
+    std::thread::scope(|scope| {
+        scope.spawn(|| repeat(5, &|rng| writes(rng, rounds.fetch_add(1, Ordering::Relaxed)).into()));
+        scope.spawn(|| repeat(6, &|rng| vec![query(rng)]));
+        let session = Session::new(store);
+        let changes = [
+            "MODIFY a BIGINT",
+            "SORT KEY (id)",
+            "DROP INDEX ga",
+            "MODIFY a INT, ADD INDEX ga (g, a)",
+            "SHARD KEY (id), SORT KEY (ci)",
+        ];
+        let outcome = changes.iter().try_for_each(|change| run(&session, &format!("ALTER TABLE keyed {change}")).map(drop));
+        is_done.store(true, Ordering::Relaxed);
+        outcome.unwrap();
+    });
+    let rng = &mut StdRng::seed_from_u64(7);
+    (0..20).for_each(|_| compare(&session, &query(rng)));
+    compare(&session, "SELECT * FROM $t ORDER BY id");
 }
 
 #[test]

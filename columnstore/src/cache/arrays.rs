@@ -45,7 +45,7 @@ impl ColumnCache {
         if ColumnCache::excess() == 0 {
             return Ok(());
         }
-        ColumnCache::trim();
+        ColumnCache::make_room(0);
         for column in columns.iter_mut().filter(|_| ColumnCache::excess() > 0) {
             *column = stoa_nested::map_leaves(column, &detached)?;
         }

@@ -1,12 +1,13 @@
-//! The column cache: open columns, their decoded dictionaries, and whatever else can be derived from a segment file again.
+//! The column cache: footers, open columns, their dictionaries, and whatever else can be derived from a segment file again.
 //!
-//! There is one cache per process. It has no keys: each value lives in a [`Cached`] slot of its segment, so a hit takes no global
+//! There is one cache per process. Each value lives in a [`Cached`] slot or a [`CachedMap`] of its segment, so a hit takes no global
 //! lock. A [`Charged`] value counts until it is dropped, which lets a column grow after it was opened.
 //!
 //! The cache may use half of the memory that queries leave free. Beyond that, the CLOCK algorithm empties slots. It skips values that
 //! are pinned by an `Arc` or by a [`Hold`] on their segment.
 
 mod arrays;
+mod map;
 mod slot;
 
 use std::collections::VecDeque;
@@ -16,13 +17,18 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
+pub(crate) use map::{CachedMap, Evictable, Member};
 pub(crate) use slot::Cached;
-use slot::Evict;
+use slot::{Evict, Eviction};
 
 /// The memory limit of a process without a node, such as `stoa check`.
 const DEFAULT_LIMIT: usize = 1 << 30;
 /// The cache may always use the limit divided by this, so that one large query does not make every lookup reopen its columns.
 const RESERVED_FRACTION: usize = 16;
+/// Room is made for this many bytes at a time, so that most charges take no lock.
+const STEP: usize = 128 << 10;
+/// The hand gives up after one pinned slot for this many new bytes. The next charge continues where it stopped.
+const BYTES_PER_PINNED_SLOT: usize = 1 << 10;
 
 static BYTES: AtomicUsize = AtomicUsize::new(0);
 static MISSES: AtomicU64 = AtomicU64::new(0);
@@ -60,7 +66,7 @@ impl ColumnCache {
     /// Shares `limit` bytes with a node's queries for as long as that exists. With several nodes, the highest limit applies.
     pub fn attach(limit: usize, queries: Weak<dyn QueryMemory>) {
         NODES.lock().push((limit, queries));
-        ColumnCache::trim();
+        ColumnCache::make_room(usize::MAX);
     }
 
     /// The capacity under a memory limit of which queries hold `held` bytes.
@@ -88,23 +94,30 @@ impl ColumnCache {
         CacheStatistics { bytes: ColumnCache::bytes(), capacity: capacity(), misses, evictions }
     }
 
-    /// Evicts values until the cache fits its capacity, or all that remain are pinned.
-    pub fn trim() {
-        ColumnCache::shrink_to(capacity());
+    /// Evicts values until the cache fits its capacity, after it or a query has taken `bytes`. The time spent on pinned values is
+    /// proportional to these.
+    pub fn make_room(bytes: usize) {
+        let target = capacity().saturating_sub(STEP);
+        sweep(&RING, bytes.max(STEP) / BYTES_PER_PINNED_SLOT, || ColumnCache::bytes() > target);
     }
+}
 
-    /// The same for a given size.
-    pub fn shrink_to(bytes: usize) {
-        // The first turn of the hand may only clear reference bits.
-        let steps = 2 * RING.lock().len();
-        for _ in (0..steps).take_while(|_| ColumnCache::bytes() > bytes) {
-            // Values are freed outside the lock.
-            let Some(next) = RING.lock().pop_front() else { return };
-            match next.upgrade().map(|slot| slot.try_evict()) {
-                Some(true) => _ = EVICTIONS.fetch_add(1, Ordering::Relaxed),
-                Some(false) => RING.lock().push_back(next),
-                None => {}
-            }
+/// Turns the hand while the cache `is_full`. It stops after `patience` pinned slots in a row, or if all are pinned.
+fn sweep(ring: &Mutex<VecDeque<Weak<dyn Evict>>>, patience: usize, is_full: impl Fn() -> bool) {
+    let (slots, mut pinned) = (ring.lock().len(), 0);
+    // The first turn may only clear reference bits, and a footer is evicted after its columns.
+    for _ in 0..3 * slots {
+        if pinned >= patience.min(slots) || !is_full() {
+            return;
+        }
+        // Values are freed outside the lock.
+        let Some(next) = ring.lock().pop_front() else { return };
+        let Some(outcome) = next.upgrade().map(|slot| slot.try_evict()) else { continue };
+        pinned = if outcome == Eviction::Pinned { pinned + 1 } else { 0 };
+        if outcome == Eviction::Done {
+            EVICTIONS.fetch_add(1, Ordering::Relaxed);
+        } else {
+            ring.lock().push_back(next);
         }
     }
 }
@@ -142,9 +155,18 @@ pub(crate) struct Charged<T> {
 impl<T> Charged<T> {
     /// Counts `bytes`, and evicts other values to make room for them.
     pub(crate) fn new(value: T, bytes: usize) -> Charged<T> {
-        BYTES.fetch_add(bytes, Ordering::Relaxed);
-        ColumnCache::trim();
-        Charged { value, bytes }
+        let mut charged = Charged { value, bytes: 0 };
+        charged.grow_to(bytes);
+        charged
+    }
+
+    /// Raises the bytes that it counts.
+    pub(crate) fn grow_to(&mut self, bytes: usize) {
+        let more = bytes.saturating_sub(self.bytes);
+        self.bytes += more;
+        if (BYTES.fetch_add(more, Ordering::Relaxed) + more) % STEP < more {
+            ColumnCache::make_room(more);
+        }
     }
 }
 
@@ -184,7 +206,32 @@ pub struct Hold(Group);
 impl Drop for Hold {
     fn drop(&mut self) {
         if self.0.0.fetch_sub(1, Ordering::Relaxed) == 1 && ColumnCache::excess() > 0 {
-            ColumnCache::trim();
+            ColumnCache::make_room(0);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[derive(Default)]
+    struct Pinned(AtomicUsize);
+
+    impl Evict for Pinned {
+        fn try_evict(&self) -> Eviction {
+            self.0.fetch_add(1, Ordering::Relaxed);
+            Eviction::Pinned
+        }
+    }
+
+    #[test]
+    fn pinned_slots_are_passed_at_most_once() {
+        let slot = Arc::new(Pinned::default());
+        let ring = Mutex::new((0..1000).map(|_| Arc::downgrade(&slot) as Weak<dyn Evict>).collect());
+        for (patience, visits) in [(128, 128), (usize::MAX, 1000)] {
+            sweep(&ring, patience, || true);
+            assert_eq!((slot.0.swap(0, Ordering::Relaxed), ring.lock().len()), (visits, 1000));
         }
     }
 }

@@ -10,7 +10,47 @@ use super::{Charged, Group, admit};
 /// A filled slot, as the clock sees it.
 pub(super) trait Evict: Send + Sync {
     /// Drops the value, unless it is pinned or was used since the last call.
-    fn try_evict(&self) -> bool;
+    fn try_evict(&self) -> Eviction;
+}
+
+/// The outcome of [`Evict::try_evict`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Eviction {
+    Done,
+    /// The value was used, and gets a second chance.
+    Postponed,
+    Pinned,
+}
+
+/// What keeps a value in the cache, besides its pins.
+#[derive(Debug)]
+pub(super) struct Usage {
+    is_referenced: AtomicBool,
+    group: Group,
+}
+
+impl Usage {
+    pub(super) fn new(group: &Group) -> Usage {
+        Usage { is_referenced: AtomicBool::new(false), group: group.clone() }
+    }
+
+    #[inline]
+    pub(super) fn note(&self) {
+        if !self.is_referenced.load(Ordering::Relaxed) {
+            self.is_referenced.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// Calls `remove` if the value may go. That returns false if the value was pinned in the meantime.
+    pub(super) fn evict(&self, is_pinned: bool, remove: impl FnOnce() -> bool) -> Eviction {
+        if is_pinned || self.group.is_held() {
+            Eviction::Pinned
+        } else if self.is_referenced.swap(false, Ordering::Relaxed) || !remove() {
+            Eviction::Postponed
+        } else {
+            Eviction::Done
+        }
+    }
 }
 
 /// A value that is built on first use, and again after an eviction. It allocates nothing before that.
@@ -20,8 +60,7 @@ pub(crate) struct Cached<T>(OnceLock<Arc<Slot<T>>>);
 #[derive(Debug)]
 struct Slot<T> {
     value: RwLock<Option<Charged<Arc<T>>>>,
-    is_referenced: AtomicBool,
-    group: Group,
+    usage: Usage,
 }
 
 impl<T> Default for Cached<T> {
@@ -34,19 +73,12 @@ impl<T: Send + Sync + 'static> Cached<T> {
     /// Pins the value, if it is present.
     pub(crate) fn get(&self) -> Option<Arc<T>> {
         let slot = self.0.get()?;
-        if !slot.is_referenced.load(Ordering::Relaxed) {
-            slot.is_referenced.store(true, Ordering::Relaxed);
-        }
+        slot.usage.note();
         slot.value.read().as_deref().cloned()
     }
 
     pub(crate) fn is_present(&self) -> bool {
         self.0.get().is_some_and(|slot| slot.value.read().is_some())
-    }
-
-    /// Whether it has ever had a value.
-    pub(crate) fn was_filled(&self) -> bool {
-        self.0.get().is_some()
     }
 
     /// Pins the value, which is built if it is absent. Its large parts must be [`Charged`].
@@ -56,7 +88,7 @@ impl<T: Send + Sync + 'static> Cached<T> {
 
     /// Stores and pins a value that has `bytes` on the heap besides its [`Charged`] parts. The first of concurrent calls wins.
     pub(crate) fn insert(&self, value: T, bytes: usize, group: &Group) -> Arc<T> {
-        let new = || Arc::new(Slot { value: RwLock::new(None), is_referenced: AtomicBool::new(false), group: group.clone() });
+        let new = || Arc::new(Slot { value: RwLock::new(None), usage: Usage::new(group) });
         let (slot, pinned) = (self.0.get_or_init(new), Arc::new(value));
         let charged = Charged::new(Arc::clone(&pinned), size_of::<T>() + bytes);
         let mut stored = slot.value.write();
@@ -71,12 +103,13 @@ impl<T: Send + Sync + 'static> Cached<T> {
 }
 
 impl<T: Send + Sync> Evict for Slot<T> {
-    fn try_evict(&self) -> bool {
-        if self.is_referenced.swap(false, Ordering::Relaxed) || self.group.is_held() {
-            return false;
-        }
-        let evicted = self.value.write().take_if(|charged| Arc::strong_count(&charged.value) == 1);
-        evicted.is_some()
+    fn try_evict(&self) -> Eviction {
+        let is_pinned = |charged: &Charged<Arc<T>>| Arc::strong_count(&charged.value) > 1;
+        let was_pinned = self.value.read().as_ref().is_some_and(is_pinned);
+        self.usage.evict(was_pinned, || {
+            let evicted = self.value.write().take_if(|charged| !is_pinned(charged));
+            evicted.is_some()
+        })
     }
 }
 
@@ -87,7 +120,7 @@ mod tests {
     /// Two turns of the hand.
     fn sweep(cached: &Cached<u32>) -> bool {
         let slot = cached.0.get().unwrap();
-        slot.try_evict() || slot.try_evict()
+        (0..2).any(|_| slot.try_evict() == Eviction::Done)
     }
 
     #[test]
@@ -100,7 +133,7 @@ mod tests {
         drop(pinned);
         assert!(!sweep(&cached) && cached.get().is_some());
         drop(hold);
-        assert!(sweep(&cached) && !cached.is_present() && cached.was_filled());
+        assert!(sweep(&cached) && !cached.is_present());
         assert_eq!(*cached.insert(3, 0, &group), 3);
     }
 }

@@ -142,7 +142,8 @@ fn look_at_column(segment: &Segment, ordinal: usize) -> Result<()> {
     let column = &*segment.pin(ordinal)?;
     let values = segment.values(ordinal, 0, segment.rows(), None)?;
     let wrong = |what: &str| Err(Error::Invalid(format!("{what} differs from the values")));
-    let (stated, found) = (segment.zone(ordinal)?, summarize(&values, 0).zone);
+    let footer = segment.pin_footer(ordinal, &[])?;
+    let (stated, found) = (footer.zone(), summarize(&values, 0).zone);
     if values.len() != segment.rows() || stated.nulls != values.null_count() as u64 {
         return wrong("the number of rows or NULLs");
     }

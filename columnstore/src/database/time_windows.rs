@@ -49,7 +49,8 @@ impl TimeWindows {
     }
 
     fn latest(&self, stored: &Stored) -> Result<i64> {
-        let zone = stored.segment.zone(self.column)?;
+        let footer = stored.segment.pin_footer(self.column, &[])?;
+        let zone = footer.zone();
         Ok(match zone.max {
             Some(Datum::Int(time)) if zone.nulls == 0 => time as i64,
             _ => NEVER,

@@ -31,11 +31,16 @@ impl AtomicBits {
         bits.filter(|bit| !self.contains(*bit))
     }
 
-    pub(crate) fn insert(&self, bits: Range<usize>) {
-        for bit in self.missing(bits) {
-            if self.words[bit / 64].fetch_or(1 << (bit % 64), Ordering::AcqRel) >> (bit % 64) & 1 == 0 {
-                self.unset.fetch_sub(1, Ordering::AcqRel);
-            }
+    /// Sets a bit, and returns whether this call did.
+    pub(crate) fn set(&self, bit: usize) -> bool {
+        let is_new = self.words[bit / 64].fetch_or(1 << (bit % 64), Ordering::AcqRel) >> (bit % 64) & 1 == 0;
+        if is_new {
+            self.unset.fetch_sub(1, Ordering::AcqRel);
         }
+        is_new
+    }
+
+    pub(crate) fn insert(&self, bits: Range<usize>) {
+        self.missing(bits).for_each(|bit| _ = self.set(bit));
     }
 }

@@ -8,6 +8,7 @@ pub(crate) mod mapped;
 pub(crate) mod paged;
 pub(crate) mod rationed;
 pub(crate) mod reserve;
+pub(crate) mod waiting;
 
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};

@@ -12,6 +12,7 @@ use parking_lot::RwLock;
 
 use super::FileBytes;
 use super::atomic_bits::AtomicBits;
+use super::waiting::{ensure_may_wait, may_wait};
 use crate::checksum::checksum;
 use crate::{Error, Result};
 
@@ -56,6 +57,11 @@ impl PagedBlob {
         PagedBlob { file, checksum, page_checksums, requested: bits(), verified: bits(), verifying: RwLock::new(()) }
     }
 
+    /// The heap memory of a blob of this length.
+    pub(crate) fn heap_bytes(length: u64) -> usize {
+        size_of::<PagedBlob>() + 2 * size_of::<u64>() * length.div_ceil(64 * PAGE_BYTES as u64) as usize
+    }
+
     fn pages(&self) -> Range<usize> {
         0..self.file.bytes.len().div_ceil(PAGE_BYTES)
     }
@@ -68,9 +74,12 @@ impl PagedBlob {
         self.page_checksums.as_ref().is_some_and(|all| all.as_chunks::<4>().0[page] == page_checksum(self.bytes(page..page + 1)))
     }
 
-    /// Fetches and verifies the pages that are used for the first time. Returns whether they are intact.
+    /// Fetches and verifies the pages that are used for the first time. Returns whether they are known to be intact.
     fn load(&self, pages: Range<usize>) -> bool {
         for page in self.verified.missing(pages.clone()) {
+            if !may_wait() {
+                return false;
+            }
             if page.is_multiple_of(SCAN_PAGES) || !self.requested.contains(page) {
                 self.request(page..pages.end.min(page + HISTORY_PAGES));
             }
@@ -180,6 +189,7 @@ impl Section {
     /// The same bytes from a healthy copy of the file.
     #[cold]
     pub(crate) fn repair(&self, damage: &str) -> Result<Buffer> {
+        ensure_may_wait()?;
         let source = self.source.as_ref().ok_or_else(|| Error::Invalid(format!("a column is damaged: {damage}")))?;
         let start = offset_in(&source.blob.file.bytes, &self.bytes).unwrap_or(0);
         Ok((source.repair)(damage)?.slice_with_length(start, self.len()))

@@ -6,16 +6,15 @@
 use arrow::buffer::Buffer;
 use arrow::datatypes::DataType;
 
+use super::body::Body;
 use super::estimate::{self, expansion_pays};
-use super::layout::{self, Reader};
+use super::layout::{self, Part, Reader};
+use super::loading::kind_of;
 use super::nulls::Nulls;
 use super::packed::PackedBlocks;
 use super::width::PACKED;
 use super::{EncodedColumn, Encoding, chunks};
 use crate::Error;
-
-/// The size of a [`super::residual::Frame`].
-const FRAME_BYTES: usize = 24;
 
 /// Cascades a blob of the first stage in place. Returns whether that paid; otherwise the blob is unchanged.
 pub(crate) fn cascade(encoding: Encoding, ty: &DataType, rows: usize, blob: &mut Vec<u8>) -> crate::Result<bool> {
@@ -27,34 +26,21 @@ pub(crate) fn cascade(encoding: Encoding, ty: &DataType, rows: usize, blob: &mut
 }
 
 fn rewrite(encoding: Encoding, ty: &DataType, rows: usize, blob: &Buffer) -> Result<Option<Vec<u8>>, String> {
+    use Encoding as E;
+    // These are read in place, and their values outweigh their other sections.
+    if matches!(encoding, E::Plain | E::Fsst | E::Uuid | E::Nested | E::Struct | E::Shredded) {
+        return Ok(None);
+    }
     let mut sections = Rewriter { reader: Reader::new(blob.clone()), out: Vec::new(), done: 0 };
-    match encoding {
-        Encoding::BitPacked | Encoding::Delta => {
-            sections.nulls(rows)?;
-            sections.reader.take(FRAME_BYTES + if encoding == Encoding::Delta { 8 * rows.div_ceil(PACKED) } else { 0 })?;
-            sections.packed(rows)?;
+    sections.nulls(rows)?;
+    // The encoding's own reader finds the parts.
+    let open = |payload: &mut Reader| Body::open(encoding, payload, ty, kind_of(ty)?, rows, Vec::new());
+    for (start, part) in sections.reader.lazy().parts_of(open)? {
+        sections.reader.take(start - sections.reader.position())?;
+        match part {
+            Part::Packed { values } => sections.packed(values)?,
+            Part::Child => sections.entries(ty)?,
         }
-        Encoding::ScaledFloat => {
-            sections.nulls(rows)?;
-            sections.reader.u8()?;
-            let exceptions = sections.reader.u32()? as usize;
-            sections.reader.take(12 * exceptions + FRAME_BYTES)?;
-            sections.packed(rows)?;
-        }
-        Encoding::Constant | Encoding::Dictionary | Encoding::RunLength => {
-            sections.nulls(rows)?;
-            let entries = sections.entries(ty)?;
-            if encoding != Encoding::Constant {
-                sections.packed(if encoding == Encoding::Dictionary { rows } else { entries })?;
-            }
-        }
-        Encoding::Lz4 | Encoding::Zstd => {
-            sections.nulls(rows)?;
-            sections.reader.u32()?;
-            sections.packed(rows)?;
-        }
-        // These are read in place, and their values outweigh their other sections.
-        Encoding::Plain | Encoding::Fsst | Encoding::Uuid | Encoding::Nested | Encoding::Struct | Encoding::Shredded => {}
     }
     let Rewriter { out, done, .. } = sections;
     Ok((done > 0).then(|| [&out[..], &blob[done..]].concat()))
@@ -101,8 +87,7 @@ impl Rewriter {
         Ok(())
     }
 
-    /// Returns the number of entries.
-    fn entries(&mut self, ty: &DataType) -> Result<usize, String> {
+    fn entries(&mut self, ty: &DataType) -> Result<(), String> {
         let start = self.reader.position();
         let (first_stage, count, mut blob) = self.reader.child()?;
         let mut encoding = first_stage;
@@ -119,6 +104,6 @@ impl Rewriter {
             let bytes = cascaded.as_deref().unwrap_or(blob.as_slice());
             layout::child(self.replace(start), encoding, count, bytes).map_err(|error| error.to_string())?;
         }
-        Ok(count)
+        Ok(())
     }
 }

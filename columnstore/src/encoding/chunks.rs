@@ -20,6 +20,7 @@ use super::planes::{self, Planes};
 use super::width::PACKED;
 use crate::cache::Charged;
 use crate::disk::paged::Section;
+use crate::disk::waiting::may_wait;
 
 /// Blocks per chunk.
 const CHUNK: usize = 16;
@@ -27,7 +28,7 @@ const CHUNK: usize = 16;
 const SAMPLED: usize = 4;
 /// Expanding a block costs about as much as this many accesses through its chunk.
 const EXPANSION_COST: usize = 32;
-/// The whole section is expanded once its chunks have cost this fraction of that.
+/// The whole section is expanded once its chunks have cost this fraction of that, and more than a lookup does.
 const WHOLE_FRACTION: usize = 8;
 
 /// Which integers the planes hold. The discriminant is the tag on disk.
@@ -186,13 +187,18 @@ impl Chunks {
     }
 
     fn spend(&self, blocks: &[Block], cost: usize) {
-        if (self.spent.fetch_add(cost, Ordering::Relaxed) + cost) * WHOLE_FRACTION > blocks.len() * EXPANSION_COST {
+        let of_lookup = if self.ends.len() > 1 { CHUNK + CHUNK / 2 } else { 0 };
+        let allowed = (blocks.len() / WHOLE_FRACTION).max(of_lookup) * EXPANSION_COST;
+        if self.whole.get().is_none() && self.spent.fetch_add(cost, Ordering::Relaxed) + cost > allowed && may_wait() {
             // After a failure, the intact chunks remain readable.
             let _ = self.whole.get_or_init(|| self.expand(blocks, 0..self.ends.len()));
         }
     }
 
     fn chunk(&self, blocks: &[Block], chunk: usize) -> Result<&[u8], String> {
+        if self.expanded[chunk].get().is_none() && !may_wait() {
+            return Err("a chunk is not expanded".into());
+        }
         let expansion = self.expanded[chunk].get_or_init(|| self.expand(blocks, chunk..chunk + 1));
         Ok(expansion.as_ref().map_err(String::clone)?.as_slice())
     }

@@ -1,7 +1,7 @@
 //! Finds the groups of an FSST column that may contain a string, without decompressing them.
 //!
 //! Nothing is assumed about the symbols that the compressor chose. In any encoding of an occurrence, some code covers a chosen byte of
-//! the needle, the *anchor*. That code, the two stored bytes before it and the one after it must all agree with the needle where they
+//! the [`Needle`], the *anchor*. That code, the two stored bytes before it and the one after it must all agree with the needle where they
 //! overlap it. A [`Fingerprint`] accepts all such sequences, with one alternative for each offset of the anchor in its symbol. The anchor
 //! with the fewest matches in a sample of the column is used.
 
@@ -10,12 +10,12 @@ use std::ops::Range;
 use fsst::ESCAPE_CODE as ESCAPE;
 use stoa_kernels::search::{Fingerprint, Marks};
 
+use crate::predicate::needle::{Needle, States, members};
+
 /// The cost of a search in the codes, relative to decoding and testing all rows.
 pub(super) const SEARCH_COST: f64 = 0.1;
-/// Only the end of a longer needle is searched.
-const MAX_NEEDLE: usize = 40;
-/// The longest symbol. Positions are shifted by this, because a symbol may begin before the needle.
-const MARGIN: usize = 8;
+/// The longest symbol.
+const MAX_SYMBOL: usize = 8;
 /// The bytes of a fingerprint that precede the anchor's code.
 const LEAD: u32 = 2;
 
@@ -26,14 +26,20 @@ fn set_of(byte: u8) -> ByteSet {
     1 << (byte & 15) | 1 << (16 + (byte >> 4))
 }
 
-/// The stored bytes that can surround a code boundary at one position of the needle.
+/// The stored bytes that can surround a code boundary in one state of the needle.
 #[derive(Clone, Copy, Default)]
 struct Boundary {
     before: [ByteSet; LEAD as usize],
     after: ByteSet,
-    /// The symbols that can begin here, by length minus one.
-    symbols: [ByteSet; MARGIN],
-    literals: ByteSet,
+}
+
+/// A symbol or an escaped byte that agrees with the needle when it is read in some state.
+struct Step<'a> {
+    from: usize,
+    code: u8,
+    bytes: &'a [u8],
+    /// The states after each byte.
+    reached: [States; MAX_SYMBOL],
 }
 
 /// A search for one needle in one column.
@@ -47,20 +53,16 @@ pub(super) struct CodeSearch {
 }
 
 impl CodeSearch {
-    /// `None` for an empty needle. With `ignores_case`, the needle is in lower case.
-    pub(super) fn new(symbols: &[Vec<u8>], needle: &[u8], ignores_case: bool, sample: &[u8]) -> Option<CodeSearch> {
-        let (skipped, needle) = needle.split_at(needle.len().saturating_sub(MAX_NEEDLE));
-        let (boundaries, mut marks) = (boundaries(symbols, needle, ignores_case), Marks::default());
+    /// `None` for an empty needle.
+    pub(super) fn new(symbols: &[Vec<u8>], needle: &Needle, sample: &[u8]) -> Option<CodeSearch> {
+        let (steps, anchors) = (steps(symbols, needle), &needle.anchors);
+        let (boundaries, mut marks) = (boundaries(needle, &steps), Marks::default());
         let mut best: Option<CodeSearch> = None;
-        for anchor in (0..needle.len()).map(|at| MARGIN + (at + needle.len() / 2) % needle.len()) {
-            let fingerprint = fingerprint(&boundaries, anchor);
+        for (anchor, state) in (0..anchors.len()).map(|at| anchors[(at + anchors.len() / 2) % anchors.len()]) {
+            let fingerprint = fingerprint(needle, &steps, &boundaries, state);
             let is_found = marks.find_fingerprint(sample, &fingerprint);
             let rate = marks.count() as f64 / sample.len().max(1) as f64;
-            best = best.filter(|best| best.rate <= rate).or(Some(CodeSearch {
-                fingerprint,
-                anchor: skipped.len() + anchor - MARGIN,
-                rate,
-            }));
+            best = best.filter(|best| best.rate <= rate).or(Some(CodeSearch { fingerprint, anchor, rate }));
             if !is_found {
                 break;
             }
@@ -88,51 +90,70 @@ impl CodeSearch {
     }
 }
 
-fn boundaries(symbols: &[Vec<u8>], needle: &[u8], ignores_case: bool) -> Vec<Boundary> {
-    let end = MARGIN + needle.len();
-    let mut all = vec![Boundary::default(); end + MARGIN];
-    // The positions that each byte agrees with. Anything may surround the needle.
-    let mut agrees = [!(((1u64 << needle.len()) - 1) << MARGIN); 256];
-    for (at, byte) in (MARGIN..).zip(needle) {
-        for byte in [*byte, if ignores_case { byte.to_ascii_uppercase() } else { *byte }] {
-            agrees[usize::from(byte)] |= 1 << at;
-            all[at].literals |= set_of(byte);
+/// The steps that overlap the needle.
+fn steps<'a>(symbols: &'a [Vec<u8>], needle: &Needle) -> Vec<Step<'a>> {
+    static BYTES: [u8; 256] = {
+        let (mut bytes, mut at) = ([0; 256], 0);
+        while at < 256 {
+            bytes[at] = at as u8;
+            at += 1;
         }
-    }
-    for (code, symbol) in (0..ESCAPE).zip(symbols) {
-        let overlapping = (1u64 << end) - (1 << (MARGIN + 1 - symbol.len()));
-        let mut starts =
-            symbol.iter().enumerate().fold(overlapping, |starts, (at, byte)| starts & agrees[usize::from(*byte)] >> at);
-        while starts != 0 {
-            all[starts.trailing_zeros() as usize].symbols[symbol.len() - 1] |= set_of(code);
-            starts &= starts - 1;
-        }
-    }
-    all[..=MARGIN].iter_mut().for_each(|boundary| boundary.before = [ByteSet::MAX; _]);
-    all[end..].iter_mut().for_each(|boundary| boundary.after = ByteSet::MAX);
-    for at in 0..end {
-        let own = all[at];
-        all[at].after = own.symbols.iter().fold(set_of(ESCAPE), |any, codes| any | codes);
-        let steps = (1..).zip(own.symbols).map(|(length, codes)| (length, own.before[1], codes));
-        for (length, previous, last) in steps.chain([(1, set_of(ESCAPE), own.literals)]).filter(|(_, _, last)| *last != 0) {
-            all[at + length].before[0] |= previous;
-            all[at + length].before[1] |= last;
+        bytes
+    };
+    let codes = (0..ESCAPE).zip(symbols.iter().map(Vec::as_slice)).chain(BYTES.chunks(1).map(|byte| (ESCAPE, byte)));
+    let mut all = vec![];
+    for (code, bytes) in codes.filter(|(_, bytes)| (1..=MAX_SYMBOL).contains(&bytes.len())) {
+        for from in 0..needle.states() - 1 {
+            let (mut reached, mut states) = ([0; MAX_SYMBOL], 1 << from);
+            let agrees = bytes.iter().zip(&mut reached).all(|(byte, reached)| {
+                states = needle.step(states, *byte);
+                *reached = states;
+                states != 0
+            });
+            if agrees && states != 1 {
+                all.push(Step { from, code, bytes, reached });
+            }
         }
     }
     all
 }
 
-fn fingerprint(boundaries: &[Boundary], anchor: usize) -> Fingerprint {
-    let mut fingerprint = Fingerprint::default();
-    for offset in 0..MARGIN {
-        let start = anchor - offset;
-        let own = &boundaries[start];
-        let (mut covering, mut next) = if offset == 0 { (set_of(ESCAPE), own.literals) } else { (0, 0) };
-        for (length, codes) in (1..).zip(own.symbols).skip(offset).filter(|(_, codes)| *codes != 0) {
-            covering |= codes;
-            next |= boundaries[start + length].after;
+fn boundaries(needle: &Needle, steps: &[Step<'_>]) -> Vec<Boundary> {
+    let mut all = vec![Boundary::default(); needle.states()];
+    // Anything may surround the needle.
+    all[0].before = [ByteSet::MAX; _];
+    all[needle.states() - 1].after = ByteSet::MAX;
+    let ends = |step: &Step<'_>| members(step.reached[step.bytes.len() - 1]);
+    for step in steps {
+        all[step.from].after |= set_of(step.code);
+        ends(step).for_each(|to| all[to].before[1] |= set_of(if step.code == ESCAPE { step.bytes[0] } else { step.code }));
+    }
+    for step in steps {
+        let previous = if step.code == ESCAPE { set_of(ESCAPE) } else { all[step.from].before[1] };
+        ends(step).for_each(|to| all[to].before[0] |= previous);
+    }
+    all
+}
+
+/// The stored bytes around the code that enters a state.
+fn fingerprint(needle: &Needle, steps: &[Step<'_>], boundaries: &[Boundary], anchor: usize) -> Fingerprint {
+    let mut alternatives = [[0; 4]; MAX_SYMBOL];
+    for step in steps.iter().filter(|step| step.from < anchor) {
+        let offsets = (0..step.bytes.len()).filter(|offset| step.reached[*offset] >> anchor & 1 == 1);
+        // The last state is entered once, and then stays.
+        for offset in offsets.take(if anchor + 1 == needle.states() { 1 } else { MAX_SYMBOL }) {
+            let ends = step.bytes[offset + 1..].iter().fold(1 << anchor, |states, byte| needle.step(states, *byte));
+            let after = members(ends).fold(0, |any, to| any | boundaries[to].after);
+            let next = if step.code == ESCAPE { set_of(step.bytes[0]) } else { after };
+            let [first, second] = boundaries[step.from].before;
+            if next != 0 {
+                alternatives[offset].iter_mut().zip([first, second, set_of(step.code), next]).for_each(|(any, set)| *any |= set);
+            }
         }
-        for (probe, set) in [own.before[0], own.before[1], covering, next].into_iter().enumerate() {
+    }
+    let mut fingerprint = Fingerprint::default();
+    for (offset, sets) in alternatives.into_iter().enumerate() {
+        for (probe, set) in sets.into_iter().enumerate() {
             for (bit, entry) in fingerprint.low[probe].iter_mut().chain(&mut fingerprint.high[probe]).enumerate() {
                 *entry |= ((set >> bit) as u8 & 1) << offset;
             }

@@ -12,6 +12,7 @@ use stoa_kernels::bitpack::Affine;
 
 use super::layout::Reader;
 use super::packed::PackedBlocks;
+use super::run_ends::RunEnds;
 use super::values::damaged;
 use super::width::PACKED;
 use super::{EncodedColumn, Encoding};
@@ -38,8 +39,7 @@ pub(super) struct Deferred {
 #[derive(Debug)]
 enum Positions {
     Codes(PackedBlocks),
-    /// The base of a block is the end of its first run.
-    RunEnds(PackedBlocks),
+    RunEnds(RunEnds),
 }
 
 impl Deferred {
@@ -59,7 +59,7 @@ impl Deferred {
         }
         let positions = match encoding {
             Encoding::Dictionary => Positions::Codes(PackedBlocks::open(&mut reader, rows)?),
-            _ => Positions::RunEnds(PackedBlocks::open(&mut reader, count)?),
+            _ => Positions::RunEnds(RunEnds::open(&mut reader, count, rows)?),
         };
         let entries = Box::new(EncodedColumn::open_parent(inner, ty, count, bytes, Vec::new())?);
         Ok(Some(Deferred { entries, positions, spent: AtomicUsize::new(0) }))
@@ -76,32 +76,16 @@ impl Deferred {
     pub(super) fn load(&self, source: &Section, rows: Range<usize>) -> std::result::Result<(), String> {
         match &self.positions {
             Positions::Codes(codes) => codes.load(source, rows),
-            Positions::RunEnds(ends) => {
-                let [first, last] = [rows.start, rows.end - 1].map(|row| ends.block_of(row as u64));
-                ends.load(source, first * PACKED..(last.max(first) + 1) * PACKED)
-            }
+            Positions::RunEnds(ends) => ends.load(source, rows),
         }
     }
 
     fn positions(&self, first_row: usize, rows: usize, selection: Option<&[u32]>) -> Result<Vec<u32>> {
-        let ends = match &self.positions {
-            Positions::Codes(codes) => return Ok(codes.read(first_row, rows, selection, Affine::IDENTITY)),
-            Positions::RunEnds(ends) => ends,
-        };
-        let (mut known, mut decoded) = (None, [0; PACKED]);
-        let run_of = |at: usize| {
-            let row = (first_row + selection.map_or(at, |rows| rows[at] as usize)) as u64;
-            let block = ends.block_of(row);
-            if known.replace(block) != Some(block) {
-                ends.decode(block, &mut decoded);
-            }
-            if decoded[0] != ends.base(block) {
-                return Err(damaged("unexpected base for run ends"));
-            }
-            let runs = PACKED.min(self.entries.rows() - block * PACKED);
-            Ok((block * PACKED + decoded[..runs].partition_point(|end| *end <= row)) as u32)
-        };
-        (0..selection.map_or(rows, <[u32]>::len)).map(run_of).collect()
+        let row = |at: usize| first_row + selection.map_or(at, |rows| rows[at] as usize);
+        match &self.positions {
+            Positions::Codes(codes) => Ok(codes.read(first_row, rows, selection, Affine::IDENTITY)),
+            Positions::RunEnds(ends) => ends.runs_of((0..selection.map_or(rows, <[u32]>::len)).map(row)).map_err(damaged),
+        }
     }
 
     /// Reads rows. The result is not a dictionary array.

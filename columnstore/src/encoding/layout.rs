@@ -11,6 +11,15 @@ pub(super) struct Reader {
     at: usize,
     /// The column loads its bulk sections before it uses them.
     is_lazy: bool,
+    /// The parts that were read, each after its offset, if they are recorded.
+    parts: Option<Vec<(usize, Part)>>,
+}
+
+/// A part of a payload that [`super::cascade`] may replace.
+#[derive(Clone, Copy)]
+pub(super) enum Part {
+    Packed { values: usize },
+    Child,
 }
 
 impl Reader {
@@ -21,12 +30,28 @@ impl Reader {
 
     /// The same for bytes that may not be verified yet.
     pub(super) fn of_section(buffer: Section, is_lazy: bool) -> Self {
-        Reader { buffer, at: 0, is_lazy }
+        Reader { buffer, at: 0, is_lazy, parts: None }
     }
 
     /// A lazy reader at the same position.
     pub(super) fn lazy(&self) -> Reader {
-        Reader { buffer: self.buffer.clone(), at: self.at, is_lazy: true }
+        Reader { buffer: self.buffer.clone(), at: self.at, is_lazy: true, parts: None }
+    }
+
+    /// The parts that `read` reads, each after its offset.
+    pub(super) fn parts_of<T>(
+        mut self,
+        read: impl FnOnce(&mut Reader) -> Result<T, String>,
+    ) -> Result<Vec<(usize, Part)>, String> {
+        self.parts = Some(vec![]);
+        read(&mut self).map(|_| self.parts.unwrap_or_default())
+    }
+
+    /// Marks the start of a part.
+    pub(super) fn note(&mut self, part: Part) {
+        if let Some(parts) = &mut self.parts {
+            parts.push((self.at, part));
+        }
     }
 
     /// The whole blob.
@@ -125,6 +150,7 @@ impl Reader {
 
     /// The same without verification, for a column that loads itself.
     pub(super) fn child_section(&mut self) -> Result<(Encoding, usize, Section), String> {
+        self.note(Part::Child);
         let tag = self.u8()?;
         let encoding = Encoding::from_tag(tag).ok_or_else(|| format!("unknown encoding {tag}"))?;
         let (rows, bytes) = (self.u32()? as usize, self.u32()? as usize);

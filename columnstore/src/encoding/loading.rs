@@ -23,6 +23,7 @@ use super::{EncodedColumn, Encoding, PreparedPredicate};
 use crate::Result;
 use crate::disk::atomic_bits::AtomicBits;
 use crate::disk::paged::{PAGE_BYTES, Section};
+use crate::disk::waiting::ensure_may_wait;
 
 /// Larger blocks are loaded in part.
 const WIDE_BLOCK_BYTES: usize = 4 * PAGE_BYTES;
@@ -81,7 +82,7 @@ impl Used<'_> {
     }
 }
 
-fn kind_of(ty: &DataType) -> std::result::Result<Kind, String> {
+pub(super) fn kind_of(ty: &DataType) -> std::result::Result<Kind, String> {
     Kind::of(ty).ok_or_else(|| format!("a column cannot be of type {ty}"))
 }
 
@@ -251,6 +252,7 @@ impl EncodedColumn {
     #[cold]
     fn advance(&self, damage: Option<String>) -> Result<&EncodedColumn> {
         let Loading { source, successor, advancing, .. } = &self.loading;
+        ensure_may_wait()?;
         let _advancing = advancing.lock();
         if let Some(next) = successor.get() {
             return Ok(next);

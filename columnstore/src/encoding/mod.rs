@@ -43,6 +43,7 @@ mod plain;
 mod planes;
 mod residual;
 mod rows;
+mod run_ends;
 mod runlength;
 mod selection;
 pub mod shredded;
@@ -338,6 +339,14 @@ impl EncodedColumn {
         column.filter_loaded(prepared, first_row, rows, mask)
     }
 
+    /// As [`EncodedColumn::filter`], for a few rows. It decodes them, and does not test the entries of a dictionary.
+    pub(crate) fn filter_few(&self, predicate: &Predicate, first_row: usize, rows: usize, mask: &mut [u64]) -> Result<()> {
+        self.check_range(first_row, rows)?;
+        kernels::clear_tail(mask, rows);
+        let condition = Condition::compile(&self.stored_predicate(predicate), self.kind)?;
+        self.load(first_row..first_row + rows, Used::Mask(mask))?.filter_read(&condition, first_row, rows, mask)
+    }
+
     fn filter_loaded(&self, prepared: &PreparedPredicate, first_row: usize, rows: usize, mask: &mut [u64]) -> Result<()> {
         if let Some(text) = &prepared.text {
             return self.filter_text(prepared, text, (first_row, rows), mask);
@@ -353,13 +362,13 @@ impl EncodedColumn {
                 mask.iter_mut().zip(nulls).for_each(|(word, nulls)| *word |= nulls);
             }
             (Condition::Function(_), FilterPlan::Read | FilterPlan::Values) => {
-                self.filter_read(prepared, first_row, rows, mask)?;
+                self.filter_read(&prepared.condition, first_row, rows, mask)?;
             }
             (_, plan) => {
                 self.nulls.retain(true, first_row, rows, mask);
                 self.filter_blocks(prepared, first_row, rows, mask);
                 if plan.reads() {
-                    self.filter_read(prepared, first_row, rows, mask)?;
+                    self.filter_read(&prepared.condition, first_row, rows, mask)?;
                 }
             }
         }
@@ -384,26 +393,26 @@ impl EncodedColumn {
     }
 
     /// Reads the rows that are still selected and looks at each, as many at a time as stay in the cache.
-    fn filter_read(&self, prepared: &PreparedPredicate, first_row: usize, rows: usize, mask: &mut [u64]) -> Result<()> {
+    fn filter_read(&self, condition: &Condition, first_row: usize, rows: usize, mask: &mut [u64]) -> Result<()> {
         let pieces = kernels::popcount(mask).div_ceil(TESTED_TOGETHER).max(1);
         let step = rows.div_ceil(pieces).max(1).next_multiple_of(BLOCK_ROWS);
         let mut pieces = (0..rows).step_by(step).zip(mask.chunks_mut(step / 64));
-        pieces.try_for_each(|(at, mask)| self.filter_piece(prepared, first_row + at, step.min(rows - at), mask))
+        pieces.try_for_each(|(at, mask)| self.filter_piece(condition, first_row + at, step.min(rows - at), mask))
     }
 
-    fn filter_piece(&self, prepared: &PreparedPredicate, first_row: usize, rows: usize, mask: &mut [u64]) -> Result<()> {
+    fn filter_piece(&self, condition: &Condition, first_row: usize, rows: usize, mask: &mut [u64]) -> Result<()> {
         let (mut selection, all) = (Vec::new(), kernels::all(mask, rows));
         kernels::to_selection(mask, &mut selection);
         if selection.is_empty() {
             return Ok(());
         }
-        let values = self.read_loaded(first_row, rows, if all { None } else { Some(&selection) })?;
-        if all && let Condition::Function(function) = &prepared.condition {
+        let values = nested::flat(self.read_loaded(first_row, rows, if all { None } else { Some(&selection) })?)?;
+        if all && let Condition::Function(function) = condition {
             let passes = values::call(function, &values)?;
             mask.iter_mut().zip(passes.bit_chunks().iter_padded()).for_each(|(word, passes)| *word &= passes);
             return Ok(());
         }
-        let passes = values::evaluate(&prepared.condition, &values)?;
+        let passes = values::evaluate(condition, &values)?;
         if all {
             stoa_kernels::elementwise::test(&passes, mask, |pass| pass);
             return Ok(());

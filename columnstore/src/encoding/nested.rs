@@ -98,7 +98,7 @@ fn open_child(reader: &mut Reader, ty: &DataType) -> std::result::Result<Encoded
     EncodedColumn::open_parent(encoding, ty, rows, bytes, Vec::new())
 }
 
-fn flat(array: ArrayRef) -> Result<ArrayRef> {
+pub(super) fn flat(array: ArrayRef) -> Result<ArrayRef> {
     match array.as_dictionary_opt::<UInt32Type>() {
         Some(coded) => Ok(arrow::compute::take(coded.values(), coded.keys(), None)?),
         None => Ok(array),

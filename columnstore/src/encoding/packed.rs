@@ -11,7 +11,7 @@ use std::ops::Range;
 use arrow::buffer::Buffer;
 
 use super::chunks::Chunks;
-use super::layout::Reader;
+use super::layout::{Part, Reader};
 use super::span::spans;
 use super::width::{PACKED, WORDS, width_max};
 use crate::disk::paged::Section;
@@ -63,6 +63,7 @@ pub(super) fn write(values: &[u64], rebase: bool, out: &mut Vec<u8>) {
 impl PackedBlocks {
     /// Reads and checks the section of `rows` values.
     pub(super) fn open(reader: &mut Reader, rows: usize) -> Result<Self, String> {
+        reader.note(Part::Packed { values: rows });
         let blocks = rows.div_ceil(PACKED);
         let bases = reader.u64s(blocks)?;
         let mut widths = reader.take(blocks)?.to_vec();
@@ -98,11 +99,6 @@ impl PackedBlocks {
             Data::InPlace(data) => source.load(&data[start(values.start / PACKED)..start(values.end.div_ceil(PACKED))]),
             Data::Cascaded(chunks) => chunks.load(self.frames(), values),
         }
-    }
-
-    /// For ascending values: the last block whose base does not exceed a value, or else the first.
-    pub(super) fn block_of(&self, value: u64) -> usize {
-        self.directory.blocks().partition_point(|block| block.base <= value).saturating_sub(1)
     }
 
     /// The kernels for many blocks, unless a cascade is only partly expanded.

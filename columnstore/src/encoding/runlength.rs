@@ -14,7 +14,8 @@ use stoa_kernels::runs::RunStarts;
 use super::condition::Kind;
 use super::entries::{self, EntryOfRows, EntrySet};
 use super::layout::{self, Reader};
-use super::packed::{self, PackedBlocks};
+use super::packed;
+use super::run_ends::RunEnds;
 use super::selection::Selection;
 use super::values::Keys;
 use super::width::{PACKED, WORDS};
@@ -103,21 +104,9 @@ impl RunLength {
     /// Reads and checks the payload.
     pub(super) fn open(reader: &mut Reader, ty: &DataType, rows: usize) -> std::result::Result<Self, String> {
         let (entries, how) = entries::open(reader, ty)?;
-        let packed = PackedBlocks::open(reader, entries.len())?;
-        let mut ends = Vec::with_capacity(packed.blocks() * PACKED);
-        let mut block_ends = [0; PACKED];
-        for block in 0..packed.blocks() {
-            packed.decode(block, &mut block_ends);
-            for &end in &block_ends[..(entries.len() - block * PACKED).min(PACKED)] {
-                ends.push(u32::try_from(end).map_err(|_| "run out of bounds")?);
-            }
-        }
-        if !ends.is_sorted_by(|a, b| a < b) || ends.last().map_or(0, |&end| end as usize) != rows {
-            return Err("runs do not cover the rows".into());
-        }
+        let ends = RunEnds::open(reader, entries.len(), rows)?.all()?;
         // The short form takes 12 bytes for 64 rows.
         let bytes = (size_of::<u32>() * ends.len()).min(3 * rows / 16);
-        ends.shrink_to_fit();
         let runs = Charged::new(RunStarts::new(&ends).map_or(Runs::Long(ends), Runs::Short), bytes);
         Ok(RunLength { entries: Charged::array(entries), how, runs })
     }

@@ -18,6 +18,7 @@ use super::width::{PACKED, WORDS};
 use super::{EncodedColumn, PreparedPredicate};
 use crate::Result;
 use crate::disk::paged::Section;
+use crate::predicate::needle::Needle;
 use crate::predicate::{Candidate, LikePattern, TextFilter, TextTest};
 
 /// Each value or pattern needs a search of its own.
@@ -80,32 +81,35 @@ impl TextPlan {
     }
 
     fn plan_searches(&self, column: &Fsst, source: &Section) -> Option<Searches> {
-        let alternatives: Vec<(Vec<&[u8]>, bool)> = match &self.filter.test {
-            TextTest::OneOf(values) => values.iter().take(MAX_ALTERNATIVES + 1).map(|value| (vec![&value[..]], false)).collect(),
-            TextTest::Like(patterns) => patterns.iter().map(|own| (own.needles().collect(), own.ignores_case)).collect(),
+        let alternatives = match &self.filter.test {
+            TextTest::OneOf(values) => values.len(),
+            TextTest::Like(patterns) => patterns.len(),
         };
         let (stored, groups) = (column.stored(), column.framing().groups());
-        if !(1..=MAX_ALTERNATIVES.min(stored.len() / MIN_STORED)).contains(&alternatives.len()) || !Fingerprint::is_vectorized() {
+        if !(1..=MAX_ALTERNATIVES.min(stored.len() / MIN_STORED)).contains(&alternatives) || !Fingerprint::is_vectorized() {
             return None;
         }
         let sample = stored.chunks_exact(stored.len() / 16).map(|part| &part[..512]);
         let sample = sample.map(|part| source.load(part).ok().map(|()| part)).collect::<Option<Vec<_>>>()?.concat();
         let (symbols, group_bytes) = (column.symbols(), stored.len() as f64 / groups as f64);
-        let mut all = vec![];
-        for (needles, ignores_case) in &alternatives {
-            let mut longest: Vec<usize> = (0..needles.len()).collect();
-            longest.sort_by_key(|at| std::cmp::Reverse(needles[*at].len()));
-            let search = |at: usize| Some((at, CodeSearch::new(&symbols, needles[at], *ignores_case, &sample)?));
-            let mut searches: Vec<(usize, CodeSearch)> = longest.into_iter().take(MAX_NEEDLES).filter_map(search).collect();
+        let searches = |needles: Vec<(usize, Needle)>| {
+            let search = |(at, needle): (usize, Needle)| Some((at, CodeSearch::new(&symbols, &needle, &sample)?));
+            let mut searches: Vec<(usize, CodeSearch)> = needles.into_iter().filter_map(search).collect();
             searches.sort_by(|a, b| a.1.rate.total_cmp(&b.1.rate));
-            all.push(searches);
-        }
+            searches
+        };
+        let all: Vec<_> = match &self.filter.test {
+            TextTest::OneOf(values) => values.iter().map(|value| searches(vec![(0, Needle::of_bytes(value, false))])).collect(),
+            TextTest::Like(patterns) => patterns.iter().map(|own| searches(own.needles(MAX_NEEDLES))).collect(),
+        };
         let mut of_groups = all.clone();
         let cost: f64 = of_groups.iter_mut().map(|searches| plan_groups(searches, group_bytes)).sum();
         // Building automata pays only if there is some decoding to save.
-        if self.fits_automata() && (cost - SEARCH_COST * all.len() as f64) * stored.len() as f64 >= MIN_STORED as f64 {
-            let matchers = alternatives.iter().zip(&all).map(|((literals, ignores_case), searches)| {
-                CodeMatcher::new(&symbols, (literals, *ignores_case), searches, group_bytes)
+        if let Some(patterns) = self.patterns_for_automata()
+            && (cost - SEARCH_COST * all.len() as f64) * stored.len() as f64 >= MIN_STORED as f64
+        {
+            let matchers = patterns.iter().zip(&all).map(|(own, searches)| {
+                CodeMatcher::new(&symbols, (&Vec::from_iter(own.literals()), own.ignores_case), searches, group_bytes)
             });
             if let Some((matchers, costs)) = matchers.collect::<Option<(Vec<CodeMatcher>, Vec<f64>)>>()
                 && costs.iter().sum::<f64>() < cost.min(1.0)
@@ -118,9 +122,9 @@ impl TextPlan {
     }
 
     /// Automata need UTF-8, and patterns for which ASCII case folding is enough.
-    fn fits_automata(&self) -> bool {
-        self.kind == Kind::Utf8
-            && matches!(&self.filter.test, TextTest::Like(all) if all.iter().all(|own| own.needles().eq(own.literals())))
+    fn patterns_for_automata(&self) -> Option<&[LikePattern]> {
+        let TextTest::Like(all) = &self.filter.test else { return None };
+        (self.kind == Kind::Utf8 && all.iter().all(LikePattern::has_literal_needles)).then_some(&all[..])
     }
 
     /// Clears rows of a block whose codes rule out a match. Returns whether all others match.
@@ -211,7 +215,7 @@ impl EncodedColumn {
                 *mask &= if plan.filter.negated { !hits } else { hits & !*undecided };
             }
         }
-        self.filter_read(prepared, first_row, rows, &mut undecided)?;
+        self.filter_read(&prepared.condition, first_row, rows, &mut undecided)?;
         mask.iter_mut().zip(undecided).for_each(|(mask, passing)| *mask |= passing);
         Ok(())
     }
@@ -233,6 +237,10 @@ impl EncodedColumn {
             && plan.search_codes(column, &self.loading.source, block, hits, marks)
         {
             return Ok(plan.filter.test.is_exact());
+        }
+        if matches!(&plan.filter.test, TextTest::Like(patterns) if patterns.iter().any(|own| own.min_length() == 0)) {
+            // Such a pattern has only needles, and excludes no decoded string.
+            return Ok(false);
         }
         selection.clear();
         to_selection(hits, selection);

@@ -9,6 +9,7 @@ use stoa_kernels::search::{Fingerprint, Marks};
 use super::code_match::CodeMatcher;
 use super::code_search::CodeSearch;
 use super::{EncodedColumn, Encoding, encode_as};
+use crate::predicate::needle::Needle;
 use crate::predicate::{LikePattern, TextFilter, TextTest, ValueFunction};
 use crate::{Datum, Predicate};
 
@@ -116,7 +117,7 @@ fn automata_agree_with_like() {
         let pattern = format!("{}{pattern}{}", &"%%"[random.below(3)..], &"%%"[random.below(3)..]);
         let Some(parsed) = LikePattern::parse(&pattern, '\\', ignores_case).filter(LikePattern::is_exact) else { continue };
         let literals: Vec<&[u8]> = parsed.literals().collect();
-        let search = |at: usize| Some((at, CodeSearch::new(&symbols, literals[at], ignores_case, &stored)?));
+        let search = |at: usize| Some((at, CodeSearch::new(&symbols, &Needle::of_bytes(literals[at], ignores_case), &stored)?));
         let mut searches: Vec<_> = (0..literals.len()).map(|at| (at + round / 12) % literals.len()).filter_map(search).collect();
         searches[0].1.rate = random.below(2) as f64;
         let (matcher, _) = CodeMatcher::new(&symbols, (&literals, ignores_case), &searches, 1.0).unwrap();
@@ -170,7 +171,10 @@ fn code_search_finds_every_encoding() {
         let source = &groups[round % 24];
         let needle: Vec<u8> =
             source.iter().skip(random.below(9)).take(1 + random.below([4, 12, 60][round % 7 % 3])).copied().collect();
-        let Some(search) = CodeSearch::new(&symbols, &needle, ignores_case, &stored[..stored.len() / 4]) else { continue };
+        let Some(search) = CodeSearch::new(&symbols, &Needle::of_bytes(&needle, ignores_case), &stored[..stored.len() / 4])
+        else {
+            continue;
+        };
         let mut found = [u8::MAX; 24];
         search.retain_groups(&stored, &starts, &mut Marks::default(), &mut found);
         for (text, _) in groups.iter().zip(found).filter(|(_, found)| *found == 0) {
@@ -179,4 +183,42 @@ fn code_search_finds_every_encoding() {
         }
     }
     assert!(excluded > 1000);
+}
+
+/// Symbols are random slices of the text, so they begin and end within characters.
+#[test]
+fn code_search_finds_every_spelling() {
+    let (mut random, mut excluded) = (Random(4), 0);
+    let characters = ['e', 'E', 'é', 'ế', '𝐞', 'д', 'Д', 'x', '漢', '7'];
+    for round in 0..200 {
+        let collation = stoa_types::Collation::named(["utf8mb4_general_ci_v2", "utf8mb4_uca1400_ai_ci_v2"][round % 2]).unwrap();
+        let fold = |text: &str| {
+            let mut folded = String::new();
+            collation.write_folded(text, &mut folded);
+            folded
+        };
+        let mut text = |length: usize| String::from_iter((0..length).map(|_| characters[random.below(10)]));
+        let (groups, source) = ([(); 24].map(|()| text(30)), text(400).into_bytes());
+        let symbols = Vec::from_iter((0..150).map(|_| source[random.below(390)..][..=random.below(8)].to_vec()));
+        let (mut stored, mut starts) = (vec![], vec![0]);
+        for mut rest in groups.iter().map(String::as_bytes) {
+            while let Some(first) = rest.first() {
+                let code = symbols.iter().position(|symbol| rest.starts_with(symbol) && random.below(3) > 0);
+                stored.extend(code.map_or(vec![255, *first], |code| vec![code as u8]));
+                rest = &rest[code.map_or(1, |code| symbols[code].len())..];
+            }
+            starts.push(stored.len() as u32);
+        }
+        let needle = fold(&String::from_iter(groups[round % 24].chars().skip(random.below(5)).take([2, 5, 25][round % 3])));
+        let Some(search) = CodeSearch::new(&symbols, &Needle::of_folded(&needle, collation, 1 << b'e'), &stored) else {
+            continue;
+        };
+        let mut found = [u8::MAX; 24];
+        search.retain_groups(&stored, &starts, &mut Marks::default(), &mut found);
+        for (text, _) in groups.iter().zip(found).filter(|(_, found)| *found == 0) {
+            assert!(!fold(text).contains(&needle), "round {round}");
+            excluded += 1;
+        }
+    }
+    assert!(excluded > 100, "{excluded}");
 }

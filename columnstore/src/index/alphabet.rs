@@ -8,7 +8,7 @@ use stoa_types::Collation;
 const CAPITALS: u64 = ((1 << 26) - 1) << 1;
 
 /// See the module.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Alphabet {
     /// All characters are printable ASCII.
     pub(crate) printable: bool,
@@ -60,6 +60,11 @@ impl Alphabet {
         text.bytes()
             .map(|byte| if occurs(byte.to_ascii_uppercase()) { byte.to_ascii_uppercase() } else { byte.to_ascii_lowercase() })
             .collect()
+    }
+
+    /// Whether LIKE may skip a character.
+    pub(crate) fn has_ignored(self) -> bool {
+        self.aliased == u128::MAX
     }
 
     /// Whether a byte of a pattern matches only itself, up to ASCII case.

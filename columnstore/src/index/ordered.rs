@@ -15,6 +15,7 @@ use super::key_encoding::{KeyRanges, MAX_KEY_BYTES, push_bytes, push_integer, pu
 use super::pages::{Cursor, Damaged, Pages};
 use super::segment_index::{HEADER_WORDS, ReadKeys, as_integers, batches};
 use crate::Result;
+use crate::cache::Charged;
 use crate::encoding::value_at;
 
 const SAMPLE_ROWS: usize = 32;
@@ -23,6 +24,8 @@ const FIRST_SAMPLE: usize = HEADER_WORDS + 2;
 /// A build sorts integers that hold this many bytes of a key above a row number.
 const SORTED_BYTES: usize = 13;
 const ROW_MASK: u128 = u128::MAX >> (8 * SORTED_BYTES);
+/// The memory of a build for each row, besides its key: an offset, a sorted integer, and the index as words and as pages.
+const BUILD_BYTES: usize = 4 + 16 + 2 * 4;
 
 /// The keys of all rows during a build.
 struct Keys {
@@ -106,10 +109,19 @@ impl Shape {
 }
 
 impl OrderedIndex {
-    /// Appends an index to its header.
-    pub(super) fn write(rows: usize, read: ReadKeys<'_>, words: &mut Vec<u32>) -> Result<()> {
-        let (mut keys, mut order) = (Keys { bytes: vec![], offsets: vec![0] }, vec![]);
-        batches(rows).try_for_each(|batch| keys.append(&read(batch)?))?;
+    /// Appends an index to its header. The memory of the build counts toward the cache until the result is dropped.
+    pub(super) fn write(rows: usize, read: ReadKeys<'_>, words: &mut Vec<u32>) -> Result<Charged<()>> {
+        let (mut keys, mut order) = (Keys { bytes: vec![], offsets: Vec::with_capacity(rows + 1) }, vec![]);
+        let mut memory = Charged::new((), rows * BUILD_BYTES);
+        keys.offsets.push(0);
+        for batch in batches(rows) {
+            keys.append(&read(batch.clone())?)?;
+            if batch.start == 0 {
+                // Growing by doubling could take three times the size of the keys.
+                keys.bytes.reserve_exact((keys.bytes.len() / batch.len() + 2) * (rows - batch.end));
+            }
+            memory.grow_to(rows * BUILD_BYTES + keys.bytes.capacity());
+        }
         if !(0..rows).map(|row| keys.get(row)).is_sorted() {
             order.extend((0..rows).map(|row| row as u128));
             keys.sort(&mut order, 0);
@@ -128,7 +140,7 @@ impl OrderedIndex {
             packed[bit / 32] |= shifted as u32;
             packed[bit / 32 + 1] |= (shifted >> 32) as u32;
         }
-        Ok(())
+        Ok(memory)
     }
 
     pub(super) fn open(pages: Pages, rows: usize) -> std::result::Result<OrderedIndex, Damaged> {

@@ -8,14 +8,21 @@
 
 use std::borrow::Cow;
 use std::ops::Range;
+use std::sync::Arc;
 
 use arrow::buffer::Buffer;
+
+use crate::disk::FileBytes;
+use crate::disk::atomic_bits::AtomicBits;
+use crate::disk::waiting::may_wait;
 
 /// Words of a page, which with its checksum fills two cache lines.
 const WORDS: usize = 31;
 const PAGE_BYTES: usize = 4 * (WORDS + 1);
+/// The operating system reads at least this many pages at a time.
+const PAGES_PER_READ: usize = (4 << 10) / PAGE_BYTES;
 
-/// A page is missing or does not match its checksum.
+/// A page is missing or does not match its checksum. A thread that must not wait also gets this for the first use of a page.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Damaged;
 
@@ -23,7 +30,9 @@ pub(crate) struct Damaged;
 #[derive(Clone)]
 pub(crate) struct Pages {
     pub(crate) bytes: Buffer,
-    pub(crate) seed: u32,
+    seed: u32,
+    /// The parts of a mapped file that were read.
+    read: Option<Arc<AtomicBits>>,
 }
 
 fn page_checksum(words: &[u8], number: usize, seed: u32) -> [u8; 4] {
@@ -31,6 +40,11 @@ fn page_checksum(words: &[u8], number: usize, seed: u32) -> [u8; 4] {
 }
 
 impl Pages {
+    pub(super) fn open(file: FileBytes, seed: u32) -> Pages {
+        let read = file.is_mapped().then(|| Arc::new(AtomicBits::new(file.bytes.len().div_ceil(PAGES_PER_READ * PAGE_BYTES))));
+        Pages { bytes: file.bytes, seed, read }
+    }
+
     pub(super) fn of(words: &[u32], seed: u32) -> Pages {
         let mut bytes = vec![0u8; words.len().div_ceil(WORDS) * PAGE_BYTES];
         for (number, (page, words)) in bytes.as_chunks_mut::<PAGE_BYTES>().0.iter_mut().zip(words.chunks(WORDS)).enumerate() {
@@ -38,7 +52,7 @@ impl Pages {
             body.as_chunks_mut::<4>().0.iter_mut().zip(words).for_each(|(to, word)| *to = word.to_le_bytes());
             checksum.copy_from_slice(&page_checksum(body, number, seed));
         }
-        Pages { bytes: Buffer::from_vec(bytes), seed }
+        Pages { bytes: Buffer::from_vec(bytes), seed, read: None }
     }
 
     pub(super) fn cursor(&self) -> Cursor<'_> {
@@ -70,7 +84,15 @@ impl Cursor<'_> {
     #[inline(never)]
     fn load(&mut self, number: usize) -> Result<(), Damaged> {
         self.loaded = 0..0;
-        self.page.as_flattened_mut().copy_from_slice(self.pages.bytes.as_chunks::<PAGE_BYTES>().0.get(number).ok_or(Damaged)?);
+        let stored = self.pages.bytes.as_chunks::<PAGE_BYTES>().0.get(number).ok_or(Damaged)?;
+        let unread = self.pages.read.as_ref().filter(|read| !read.contains(number / PAGES_PER_READ));
+        if unread.is_some() && !may_wait() {
+            return Err(Damaged);
+        }
+        self.page.as_flattened_mut().copy_from_slice(stored);
+        if let Some(read) = unread {
+            read.set(number / PAGES_PER_READ);
+        }
         // The compiler must not read the mapping again in place of the copy.
         let page = std::hint::black_box(&mut self.page);
         if page_checksum(page[..WORDS].as_flattened(), number, self.pages.seed) != page[WORDS] {

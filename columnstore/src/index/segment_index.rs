@@ -1,12 +1,11 @@
 //! The index of some columns of a segment, stored in [`Pages`].
 //!
 //! ```text
-//! index  = kind:u32 owner:u64 count:u32 (hash | sparse | ordered)
+//! index  = kind:u32 owner:u64 count:u32 (hash | ordered)
 //! hash   = starts:[u32; count + 1] entries:[u32]     `count` buckets; an entry is a tag of 12 bits above a row of 20
-//! sparse = firsts:[i64; count]                       the first value of each block of a sorted leading column
 //! ```
-//! Hash and sparse indexes check whole unique keys in batches; [ordered](super::ordered) ones serve all other searches.
-//! All give candidates, which the caller compares with the values. Hashes are those of sharding, which never change.
+//! Hash indexes check whole unique keys in batches; [ordered](super::ordered) ones serve all other searches.
+//! Both give candidates, which the caller compares with the values. Hashes are those of sharding, which never change.
 
 use std::ops::Range;
 
@@ -17,11 +16,12 @@ use arrow::datatypes::{DataType, Int64Type};
 use super::key_index::{has_key, spread};
 use super::ordered::OrderedIndex;
 use super::pages::{Cursor, Damaged, Pages};
+use crate::cache::{Charged, Evictable};
+use crate::disk::FileBytes;
 use crate::values::sharding::shard_hashes;
 use crate::{BLOCK_ROWS, Result};
 
 const HASH: u32 = u32::from_le_bytes(*b"SIH1");
-const SPARSE: u32 = u32::from_le_bytes(*b"SIS1");
 const ORDERED: u32 = u32::from_le_bytes(*b"SIO1");
 pub(super) const HEADER_WORDS: usize = 4;
 const ROW_BITS: u32 = 20;
@@ -30,8 +30,8 @@ const TAG_BITS: u32 = u32::BITS - ROW_BITS;
 const BUCKET_ROWS: usize = 4;
 /// Longer buckets, which hold a frequent value, are bisected.
 const LINEAR_ENTRIES: usize = 16;
-/// A sparse index serves several columns if at most this many rows share a leading value.
-const MAX_RUN: usize = 16;
+/// The memory of a build for each row: its place, its entry and its share of the starts, and both again in pages.
+const BUILD_BYTES: usize = 18;
 /// Rows that a build decodes at a time.
 const BUILD_ROWS: usize = 16 * BLOCK_ROWS;
 
@@ -41,7 +41,7 @@ pub(crate) type ReadKeys<'a> = &'a dyn Fn(Range<usize>) -> Result<Vec<ArrayRef>>
 /// What an index is built for.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum IndexKind {
-    /// Lookups of whole keys: a hash or sparse index.
+    /// Lookups of whole keys: a hash index.
     Equality,
     Ordered,
 }
@@ -49,7 +49,6 @@ pub(crate) enum IndexKind {
 /// See the module.
 pub(crate) enum SegmentIndex {
     Hash(HashIndex),
-    Sparse(Vec<i64>),
     Ordered(OrderedIndex),
 }
 
@@ -59,18 +58,18 @@ pub(crate) struct HashIndex {
     buckets: usize,
 }
 
+impl Evictable for SegmentIndex {}
+
 impl SegmentIndex {
     /// The bytes of an index. `owner` identifies the segment's content and the columns.
     pub(crate) fn build(kind: IndexKind, owner: u64, rows: usize, read: ReadKeys<'_>) -> Result<Buffer> {
         let header = |kind: u32, count: usize| vec![kind, owner as u32, (owner >> 32) as u32, count as u32];
-        let mut words;
+        let (mut words, _memory);
         if kind == IndexKind::Ordered {
             words = header(ORDERED, rows);
-            OrderedIndex::write(rows, read, &mut words)?;
-        } else if let Some(firsts) = sorted_firsts(rows, read)? {
-            words = header(SPARSE, firsts.len());
-            words.extend(firsts.iter().flat_map(|first| [*first as u32, (first >> 32) as u32]));
+            _memory = OrderedIndex::write(rows, read, &mut words)?;
         } else {
+            _memory = Charged::new((), rows * BUILD_BYTES);
             let buckets = rows.div_ceil(BUCKET_ROWS).max(1);
             words = header(HASH, buckets);
             write_buckets(rows, buckets, read, &mut words)?;
@@ -78,18 +77,14 @@ impl SegmentIndex {
         Ok(Pages::of(&words, owner as u32).bytes)
     }
 
-    pub(crate) fn open(owner: u64, bytes: Buffer) -> std::result::Result<SegmentIndex, Damaged> {
-        let pages = Pages { bytes, seed: owner as u32 };
+    pub(crate) fn open(owner: u64, bytes: impl Into<FileBytes>) -> std::result::Result<SegmentIndex, Damaged> {
+        let pages = Pages::open(bytes.into(), owner as u32);
         let mut cursor = pages.cursor();
         let (kind, count) = (cursor.word(0)?, cursor.word(3)? as usize);
-        let mut long = |at: usize| Ok::<_, Damaged>(u64::from(cursor.word(at)?) | (u64::from(cursor.word(at + 1)?) << 32));
-        match (kind, long(1)? == owner) {
+        let stated = u64::from(cursor.word(1)?) | (u64::from(cursor.word(2)?) << 32);
+        match (kind, stated == owner) {
             (HASH, true) => Ok(SegmentIndex::Hash(HashIndex { pages, buckets: count })),
             (ORDERED, true) => OrderedIndex::open(pages, count).map(SegmentIndex::Ordered),
-            (SPARSE, true) => {
-                let firsts = (0..count).map(|block| long(HEADER_WORDS + 2 * block).map(u64::cast_signed));
-                firsts.collect::<std::result::Result<_, _>>().map(SegmentIndex::Sparse)
-            }
             _ => Err(Damaged),
         }
     }
@@ -98,7 +93,6 @@ impl SegmentIndex {
     pub(crate) fn verify(&self) -> std::result::Result<(), Damaged> {
         let HashIndex { pages, buckets } = match self {
             SegmentIndex::Hash(index) => index,
-            SegmentIndex::Sparse(_) => return Ok(()),
             SegmentIndex::Ordered(index) => return index.verify(),
         };
         let (mut cursor, last) = (pages.cursor(), HEADER_WORDS + buckets);
@@ -107,6 +101,11 @@ impl SegmentIndex {
 }
 
 impl HashIndex {
+    /// No index of this many rows is smaller.
+    pub(crate) fn min_bytes(rows: usize) -> u64 {
+        (rows / BUCKET_ROWS * size_of::<u32>()) as u64
+    }
+
     /// Pairs the number of each probe with its candidate rows, until there are more than `most`. A probe is a [`spread`] hash and a
     /// number. Ascending probes read the index sequentially.
     pub(crate) fn probe(&self, probes: &[(u64, u32)], most: usize) -> std::result::Result<Vec<(u32, u32)>, Damaged> {
@@ -175,30 +174,15 @@ fn write_buckets(rows: usize, buckets: usize, read: ReadKeys<'_>, words: &mut Ve
     Ok(())
 }
 
-/// A column in the domain of sparse indexes, if its type has them. Values beyond that domain become NULL.
-pub(crate) fn as_integers(column: &ArrayRef) -> Option<Int64Array> {
-    let is_ordered = column.data_type().is_integer() || matches!(column.data_type(), DataType::Date32 | DataType::Timestamp(..));
-    is_ordered.then(|| arrow::compute::cast(column, &DataType::Int64).ok())??.as_primitive_opt::<Int64Type>().cloned()
+/// Whether the values of a type are ordered as integers.
+pub(crate) fn is_integer_key(ty: &DataType) -> bool {
+    ty.is_integer() || matches!(ty, DataType::Date32 | DataType::Timestamp(..))
 }
 
-/// The first leading value of each block, if a sparse index is enough.
-fn sorted_firsts(rows: usize, read: ReadKeys<'_>) -> Result<Option<Vec<i64>>> {
-    let (mut firsts, mut last, mut run) = (Vec::new(), i64::MIN, 0);
-    for batch in batches(rows) {
-        let columns = read(batch)?;
-        let Some(leading) = columns.first().and_then(as_integers).filter(|leading| leading.null_count() == 0) else {
-            return Ok(None);
-        };
-        for &value in leading.values() {
-            run = if value == last { run + 1 } else { 1 };
-            if value < last || (run > MAX_RUN && columns.len() > 1) {
-                return Ok(None);
-            }
-            last = value;
-        }
-        firsts.extend(leading.values().iter().step_by(BLOCK_ROWS));
-    }
-    Ok(Some(firsts))
+/// A column of such a type as 64-bit integers. Greater values become NULL.
+pub(crate) fn as_integers(column: &ArrayRef) -> Option<Int64Array> {
+    let cast = is_integer_key(column.data_type()).then(|| arrow::compute::cast(column, &DataType::Int64).ok());
+    cast??.as_primitive_opt::<Int64Type>().cloned()
 }
 
 #[cfg(test)]
@@ -223,7 +207,7 @@ mod tests {
     }
 
     fn probe_all(bytes: &[u8]) -> std::result::Result<Vec<(u32, u32)>, Damaged> {
-        let SegmentIndex::Hash(index) = SegmentIndex::open(OWNER, Buffer::from_slice_ref(bytes))? else { panic!("not sorted") };
+        let SegmentIndex::Hash(index) = SegmentIndex::open(OWNER, Buffer::from_slice_ref(bytes))? else { panic!("not hashed") };
         let probes: Vec<_> = (850..=1000u32).chain([7]).map(|value| (spread(shard_hash(value.into())), value)).collect();
         index.probe(&probes, usize::MAX)
     }

@@ -3,7 +3,9 @@
 use hashbrown::HashSet;
 use memchr::memmem::{self, Finder};
 use stoa_kernels::search::Marks;
+use stoa_types::Collation;
 
+use super::needle::Needle;
 use super::{Datum, Predicate};
 
 /// A pass over so many bytes costs as much as a search in one string.
@@ -32,12 +34,8 @@ impl TextFilter {
     #[must_use]
     pub fn of(predicate: &Predicate) -> Option<TextFilter> {
         let (values, negated) = match predicate {
-            Predicate::Range { low: Some((low, true)), high: Some((high, true)) } if low == high => {
-                (std::slice::from_ref(low), false)
-            }
             Predicate::NotEqual(value) => (std::slice::from_ref(value), true),
-            Predicate::In(values) => (&values[..], false),
-            _ => return None,
+            _ => (predicate.points()?, false),
         };
         let values = values.iter().map(|value| if let Datum::Bytes(bytes) = value { Some(bytes.clone()) } else { None });
         Some(TextFilter { test: TextTest::OneOf(values.collect::<Option<_>>()?), negated })
@@ -80,6 +78,16 @@ pub struct LikePattern {
     /// Whether `k` and `s` also match the Kelvin sign and the long s, as in ILIKE.
     matches_signs: bool,
     is_exact: bool,
+    /// The pattern that this one was widened from. It has better needles.
+    folded: Option<Box<Folded>>,
+}
+
+/// The literals of a pattern for folded strings; see [`Needle::of_folded`].
+#[derive(Debug)]
+struct Folded {
+    literals: Vec<String>,
+    collation: Collation,
+    aliased: u128,
 }
 
 impl LikePattern {
@@ -110,6 +118,7 @@ impl LikePattern {
             ignores_case,
             matches_signs: ignores_case,
             is_exact: is_exact && !pieces.is_empty(),
+            folded: None,
         };
         (parsed.min_length() > 0).then_some(parsed)
     }
@@ -126,8 +135,18 @@ impl LikePattern {
             ignores_case: ignores_case && pieces.iter().flatten().any(u8::is_ascii_alphabetic),
             matches_signs: false,
             is_exact: self.is_exact && middle.len() == self.middle.len(),
+            folded: None,
         };
         (!self.ignores_case && unfolded.min_length() > 0).then_some(unfolded)
+    }
+
+    /// Adds the needles of this pattern for folded strings to its [unfolded](LikePattern::unfolded) form, if there is one.
+    pub(crate) fn spelled(&self, unfolded: Option<LikePattern>, collation: Collation, aliased: u128) -> Option<LikePattern> {
+        let literals = self.literals().map(|own| String::from_utf8(own.to_vec()).ok()).collect::<Option<_>>()?;
+        let folded = Some(Box::new(Folded { literals, collation, aliased }));
+        let (prefix, middle, suffix, ignores_case, matches_signs, is_exact) = Default::default();
+        let any = LikePattern { prefix, middle, suffix, ignores_case, matches_signs, is_exact, folded: None };
+        (!self.ignores_case).then(|| LikePattern { folded, is_exact: false, ..unfolded.unwrap_or(any) })
     }
 
     /// The same pattern as a necessary condition only.
@@ -162,8 +181,27 @@ impl LikePattern {
     }
 
     /// Substrings of every match, up to ASCII case.
-    pub(crate) fn needles(&self) -> impl Iterator<Item = &[u8]> {
+    fn substrings(&self) -> impl Iterator<Item = &[u8]> {
         self.literals().flat_map(|literal| literal.split(|byte| self.matches_signs && matches!(byte, b'k' | b's')))
+    }
+
+    /// Whether it has one needle for each literal, in which ASCII case folding is enough.
+    pub(crate) fn has_literal_needles(&self) -> bool {
+        self.folded.is_none() && self.substrings().eq(self.literals())
+    }
+
+    /// Up to `most` of the longest substrings of every match, each after its position among them.
+    pub(crate) fn needles(&self, most: usize) -> Vec<(usize, Needle)> {
+        let mut all: Vec<(usize, &[u8])> = match &self.folded {
+            Some(folded) => folded.literals.iter().map(String::as_bytes).enumerate().collect(),
+            None => self.substrings().enumerate().collect(),
+        };
+        all.sort_by_key(|(_, bytes)| std::cmp::Reverse(bytes.len()));
+        let needle = |(at, bytes): (usize, &[u8])| match &self.folded {
+            Some(folded) => (at, Needle::of_folded(&folded.literals[at], folded.collation, folded.aliased)),
+            None => (at, Needle::of_bytes(bytes, self.ignores_case)),
+        };
+        all.into_iter().filter(|(_, bytes)| !bytes.is_empty()).take(most).map(needle).collect()
     }
 
     /// Keeps the candidates that match. Returns false, and changes nothing, if ASCII case folding is not enough for this buffer.

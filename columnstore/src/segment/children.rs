@@ -6,16 +6,17 @@
 use std::sync::Arc;
 
 use super::Segment;
-use super::column::{Column, footer_verdict};
-use super::footer::ColumnFooter;
-use super::opened::ColumnSlot;
+use super::blobs::BlobReader;
+use super::column::Column;
+use super::opened::PinnedEntry;
 use crate::cache::Hold;
+use crate::disk::waiting::ensure_may_wait;
 use crate::{Predicate, Result, Verdict};
 
 /// An open column and its owner.
 enum Shared<'a> {
     Heap(&'a Arc<Column>),
-    Cached(Arc<Column>, &'a ColumnSlot),
+    Cached(Arc<Column>, PinnedEntry<'a>),
 }
 
 impl Segment {
@@ -26,8 +27,9 @@ impl Segment {
     pub fn child(&self, ordinal: usize, path: &[usize]) -> Result<&Column> {
         Ok(match self.shared(ordinal, path)? {
             Shared::Heap(column) => column.as_ref(),
-            Shared::Cached(column, slot) => {
+            Shared::Cached(column, entry) => {
                 column.encoded().load_all()?;
+                let (slot, _) = entry.keep().at(path, &self.def.columns[ordinal].ty).ok_or_else(|| self.no_column(ordinal))?;
                 slot.borrowed.get_or_init(|| column).as_ref()
             }
         })
@@ -68,10 +70,37 @@ impl Segment {
                 return child.map(|child| Shared::Heap(&child.column)).ok_or_else(|| self.no_column(ordinal));
             }
         };
-        let footer = self.child_footer(ordinal, path)?;
-        let opened = self.stored.opened()?;
-        let read = |opened| self.column_of(opened, footer, at, ordinal, path).map(|(column, slot)| Shared::Cached(column, slot));
-        read(opened).or_else(|error| read(self.stored.recover(Some(opened), error)?))
+        let entry = self.entry(ordinal, at)?;
+        match self.column_of(&entry, ordinal, path) {
+            Ok(column) => Ok(Shared::Cached(column, entry)),
+            Err(error) => {
+                let entry = self.stored.repaired_entry(entry.opened, at, error)?;
+                Ok(Shared::Cached(self.column_of(&entry, ordinal, path)?, entry))
+            }
+        }
+    }
+
+    fn column_of(&self, entry: &PinnedEntry<'_>, ordinal: usize, path: &[usize]) -> Result<Arc<Column>> {
+        let opened = entry.opened;
+        self.stored.compare_stamp_if_needed(opened);
+        let (slot, footer) = entry.at(path, &self.def.columns[ordinal].ty).ok_or_else(|| self.no_column(ordinal))?;
+        let column = if let Some(column) = slot.column.get() {
+            Ok(column)
+        } else {
+            ensure_may_wait()?;
+            entry.note_read();
+            let repairs = |blob| self.page_repair(opened, ordinal, blob);
+            slot.open(
+                &BlobReader { file: &opened.file, used: &entry.blobs, repairs: Some(&repairs) },
+                footer,
+                &self.stored.cached,
+            )
+        };
+        opened.file.check(self.path(), &footer.extent())?;
+        if opened.is_changed(entry.at) {
+            return Err(self.column_error(ordinal, "its data does not match its checksum"));
+        }
+        column.map_err(|what| self.column_error(ordinal, &what))
     }
 
     /// The number of children at a path.
@@ -79,7 +108,7 @@ impl Segment {
     /// # Errors
     /// If the footer cannot be read, or there is no such column.
     pub fn child_count(&self, ordinal: usize, path: &[usize]) -> Result<usize> {
-        Ok(self.child_footer(ordinal, path)?.children.len())
+        Ok(self.pin_footer(ordinal, path)?.get().children.len())
     }
 
     /// As [`Segment::verdict`], for the column at a path.
@@ -87,10 +116,6 @@ impl Segment {
     /// # Errors
     /// As [`Segment::child_count`].
     pub fn child_verdict(&self, ordinal: usize, path: &[usize], predicate: &Predicate) -> Result<Verdict> {
-        Ok(footer_verdict(self.child_footer(ordinal, path)?, predicate))
-    }
-
-    pub(super) fn child_footer(&self, ordinal: usize, path: &[usize]) -> Result<&ColumnFooter> {
-        path.iter().try_fold(self.footer(ordinal)?, |parent, at| parent.children.get(*at)).ok_or_else(|| self.no_column(ordinal))
+        Ok(self.pin_footer(ordinal, path)?.verdict(predicate))
     }
 }

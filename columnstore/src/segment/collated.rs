@@ -8,6 +8,7 @@ use stoa_types::Collation;
 
 use super::Segment;
 use super::collated_filter::CollatedFilter;
+use super::footer::ColumnFooter;
 use crate::cache::Charged;
 use crate::encoding::{EncodedColumn, Encoding};
 use crate::index::alphabet::Alphabet;
@@ -76,7 +77,8 @@ impl CollatedFilter {
     /// # Errors
     /// As [`Segment::column`].
     pub fn verdict(&self, segment: &Segment, ordinal: usize) -> Result<Verdict> {
-        let Some(summary) = segment.collated_summary(ordinal, self.collation)? else { return Ok(Verdict::Some) };
+        let footer = segment.footer(ordinal)?;
+        let Some(summary) = footer.summary_for(self.collation) else { return Ok(Verdict::Some) };
         let space = KeySpace::of_zone(Domain::Bytes, &summary.zone);
         Ok(self.zone_test(&space).verdict(&space.span(&summary.zone)))
     }
@@ -93,17 +95,6 @@ impl CollatedFilter {
         }
         Ok(())
     }
-
-    /// `mask` &= the filter, by decoding the selected rows.
-    pub(super) fn filter_rows(&self, column: &EncodedColumn, first_row: usize, rows: usize, mask: &mut [u64]) -> Result<()> {
-        let mut selection = Vec::new();
-        stoa_kernels::mask::clear_tail(mask, rows);
-        stoa_kernels::mask::to_selection(mask, &mut selection);
-        for (row, passes) in selection.iter().zip(self.test(&column.read(first_row, rows, Some(&selection))?)?) {
-            mask[*row as usize / 64] &= !(u64::from(!passes) << (row % 64));
-        }
-        Ok(())
-    }
 }
 
 #[doc(hidden)]
@@ -113,8 +104,10 @@ impl Segment {
     /// # Errors
     /// As [`Segment::column`].
     pub fn collated_extremes(&self, ordinal: usize, collation: Collation) -> Result<Option<[ArrayRef; 2]>> {
-        let Some(summary) = self.collated_summary(ordinal, collation)? else { return Ok(None) };
-        let [least, greatest] = summary.extremes.map(|row| self.value_array(ordinal, row as usize));
+        let Some(extremes) = self.footer(ordinal)?.summary_for(collation).map(|summary| summary.extremes) else {
+            return Ok(None);
+        };
+        let [least, greatest] = extremes.map(|row| self.value_array(ordinal, row as usize));
         Ok(Some([least?, greatest?]))
     }
 
@@ -125,7 +118,7 @@ impl Segment {
     pub fn alphabet(&self, ordinal: usize, collation: Collation) -> Result<Option<Alphabet>> {
         Ok(match self.unencoded(ordinal) {
             Some(values) => values.as_string_view_opt().map(|strings| Alphabet::of(strings, collation)),
-            None => self.collated_summary(ordinal, collation)?.map(|summary| summary.alphabet),
+            None => self.footer(ordinal)?.summary_for(collation).map(|summary| summary.alphabet),
         })
     }
 
@@ -136,8 +129,10 @@ impl Segment {
         let (found, blob) = CollatedSummary::of(strings, stated.collation);
         Ok(found == *stated && (blob.is_empty() || crate::checksum::checksum(&blob) == footer.key_zones.checksum))
     }
+}
 
-    fn collated_summary(&self, ordinal: usize, collation: Collation) -> Result<Option<&CollatedSummary>> {
-        Ok(self.footer(ordinal)?.collated.as_deref().filter(|summary| summary.collation == collation))
+impl ColumnFooter {
+    fn summary_for(&self, collation: Collation) -> Option<&CollatedSummary> {
+        self.collated.as_deref().filter(|summary| summary.collation == collation)
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use arrow::array::{Array, ArrayRef, AsArray, BooleanArray};
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, StringViewArray};
 use stoa_types::Collation;
 
 use crate::encoding::ValueTest;
@@ -13,6 +13,8 @@ use crate::{Datum, Error, Predicate, Result};
 
 /// Each pattern is a pass over the strings, so computing their keys is faster for a longer list.
 const MAX_PATTERNS: usize = 8;
+/// Fewer strings are not worth the tables of a quick comparison. As many show whether it decides enough.
+const FEW_STRINGS: usize = 64;
 
 /// A comparison of collation keys, or a pattern for folded strings.
 #[derive(Debug)]
@@ -38,10 +40,16 @@ impl CollatedFilter {
     pub fn of_keys(collation: Collation, keys: Predicate, searches: bool) -> Result<CollatedFilter> {
         let not_strings = || Error::Invalid("a collation applies only to strings".into());
         let test = ValueTest::new(&keys, &arrow::datatypes::DataType::Utf8View)?.ok_or_else(not_strings)?;
+        let bounds = bounds_of(&keys);
         let function = move |values: &ArrayRef| -> Result<BooleanArray> {
             let strings = values.as_string_view_opt().ok_or_else(not_strings)?;
-            let mut passes = Vec::with_capacity(strings.len());
-            collation.for_each_key(strings.iter().map(Option::unwrap_or_default), |key| passes.push(test.passes_bytes(key)));
+            let mut passes = vec![false; strings.len()];
+            let open = match bounds.as_ref().filter(|_| strings.len() >= FEW_STRINGS) {
+                Some(bounds) => decide_quickly(collation, bounds, strings, &mut passes),
+                None => (0..strings.len()).collect(),
+            };
+            let (texts, mut at) = (open.iter().map(|row| if strings.is_valid(*row) { strings.value(*row) } else { "" }), 0);
+            collation.for_each_key(texts, |key| (passes[open[at]], at) = (test.passes_bytes(key), at + 1));
             Ok(BooleanArray::new(passes.into(), strings.nulls().cloned()))
         };
         let function = ValueFunction { description: format!("{keys} of collation keys"), function: Arc::new(function) };
@@ -94,11 +102,7 @@ impl CollatedFilter {
 
     /// The keys of `=` or IN.
     pub(super) fn listed(&self) -> Option<impl Iterator<Item = &[u8]>> {
-        let keys = match self.exact_keys(self.collation)? {
-            Predicate::Range { low: Some((low, true)), high: Some((high, true)) } if low == high => std::slice::from_ref(low),
-            Predicate::In(keys) => &keys[..],
-            _ => return None,
-        };
+        let keys = self.exact_keys(self.collation)?.points()?;
         Some(keys.iter().filter_map(|key| if let Datum::Bytes(key) = key { Some(&key[..]) } else { None }))
     }
 
@@ -120,8 +124,13 @@ impl CollatedFilter {
     pub(super) fn prefilter(&self, alphabet: Alphabet) -> Option<TextFilter> {
         let unfolded = |pattern: &LikePattern| pattern.unfolded(self.collation.ignores_case(), |byte| alphabet.is_literal(byte));
         if let Some(TextFilter { test: TextTest::Like(patterns), negated }) = &self.pattern {
+            let spelled = |pattern: &LikePattern| match unfolded(pattern) {
+                Some(exact) if exact.min_length() == pattern.min_length() => Some(exact),
+                literal if alphabet.printable || alphabet.has_ignored() => literal,
+                literal => pattern.spelled(literal, self.collation, alphabet.aliased),
+            };
             return Some(TextFilter {
-                test: TextTest::Like(patterns.iter().map(unfolded).collect::<Option<_>>()?),
+                test: TextTest::Like(patterns.iter().map(spelled).collect::<Option<_>>()?),
                 negated: *negated,
             });
         }
@@ -137,8 +146,33 @@ impl CollatedFilter {
 
     /// Whether each string passes.
     pub(super) fn test(&self, values: &ArrayRef) -> Result<Vec<bool>> {
-        let flat =
-            values.as_any_dictionary_opt().map(|coded| arrow::compute::take(coded.values(), coded.keys(), None)).transpose()?;
-        Ok((self.function.function)(flat.as_ref().unwrap_or(values))?.iter().map(|passes| passes == Some(true)).collect())
+        Ok((self.function.function)(values)?.iter().map(|passes| passes == Some(true)).collect())
     }
+}
+
+/// The lower and the upper bound of a range of keys.
+type Bounds = [Option<Vec<u8>>; 2];
+
+fn bounds_of(keys: &Predicate) -> Option<Bounds> {
+    let Predicate::Range { low, high } = keys else { return None };
+    Some([low, high].map(|bound| if let Some((Datum::Bytes(key), _)) = bound { Some(key.clone()) } else { None }))
+}
+
+/// Decides the strings whose first characters show that they are within or outside of a range. Returns the other rows.
+fn decide_quickly(collation: Collation, [low, high]: &Bounds, strings: &StringViewArray, passes: &mut [bool]) -> Vec<usize> {
+    let (compare, mut open) = (collation.quick_comparison(), vec![]);
+    for (row, text) in strings.iter().enumerate() {
+        if open.len() > FEW_STRINGS / 2 + row / 2 {
+            open.extend(row..strings.len());
+            break;
+        }
+        let Some(text) = text else { continue };
+        let is_above = low.as_ref().map_or(Some(true), |low| Some(compare(text, low)?.is_gt()));
+        let is_below = || high.as_ref().map_or(Some(true), |high| Some(compare(text, high)?.is_lt()));
+        match is_above.and_then(|is_above| Some(is_above && is_below()?)) {
+            Some(is_within) => passes[row] = is_within,
+            None => open.push(row),
+        }
+    }
+    open
 }

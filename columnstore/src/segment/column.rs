@@ -8,9 +8,10 @@ use arrow::array::ArrayRef;
 use arrow::buffer::Buffer;
 use stoa_types::Collation;
 
+use super::blobs::BlobReader;
 use super::collated::ColumnKeys;
 use super::collated_filter::CollatedFilter;
-use super::file::{Blob, Repairs, SegmentFile};
+use super::file::Blob;
 use super::footer::ColumnFooter;
 use crate::disk::paged::Section;
 use crate::encoding::shredded::Schema;
@@ -111,17 +112,15 @@ impl PreparedFilter {
 
 impl Column {
     /// Checks and opens the blobs of a column; `Err` describes the damage.
-    pub(crate) fn open(
-        file: &SegmentFile,
+    pub(super) fn open(
+        blobs: &BlobReader<'_>,
         footer: &ColumnFooter,
         children: &[&Column],
-        repairs: Repairs<'_>,
     ) -> std::result::Result<Column, String> {
-        let data = file.section(footer.data, footer.is_cascaded, "its data", repairs)?;
-        let optional = |blob: Blob, what| (blob.length > 0).then(|| file.blob(blob, what)).transpose();
+        let data = blobs.section(footer.data, footer.is_cascaded, "its data")?;
+        let optional = |blob: Blob, what| (blob.length > 0).then(|| blobs.whole(blob, what)).transpose();
         let zones = optional(footer.block_zones, "its block zones")?;
-        let index =
-            (footer.bitmap_index.length > 0).then(|| file.section(footer.bitmap_index, false, "its bitmap index", repairs));
+        let index = (footer.bitmap_index.length > 0).then(|| blobs.section(footer.bitmap_index, false, "its bitmap index"));
         let mut column = Column::from_blobs(footer, children, data, zones, index.transpose()?)?;
         if let Some(summary) = &footer.collated {
             let blocks = optional(footer.key_zones, "the block zones of its collation keys")?;
@@ -304,7 +303,7 @@ impl Column {
             let selected = stoa_kernels::mask::popcount(mask);
             if tested.fetch_add(selected, Ordering::Relaxed) + selected <= keys.few_rows(collated, &self.encoded) {
                 counters.blocks_evaluated += blocks;
-                return collated.filter_rows(&self.encoded, first, rows, mask);
+                return self.encoded.filter_few(&filter.predicate, first, rows, mask);
             }
         }
         match self.method(filter)? {

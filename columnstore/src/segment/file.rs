@@ -1,19 +1,16 @@
 //! The bytes of a segment file: header, blobs, footer, trailer; see docs/development/format.md.
 
-use std::collections::BTreeMap;
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use arrow::buffer::Buffer;
-use parking_lot::Mutex;
 
 use super::FileFingerprint;
 use super::aligned::AlignedWriter;
 use crate::Result;
 use crate::checksum::checksum;
-use crate::disk::paged::{PAGE_BYTES, PagedBlob, Repair, Section, page_checksum_bytes, page_checksums};
+use crate::disk::paged::{PAGE_BYTES, PagedBlob, page_checksum_bytes, page_checksums};
 use crate::disk::{Disk, DiskFile, FileBytes};
 use crate::error::{corrupt, io_error};
 
@@ -29,7 +26,7 @@ const HEADER: usize = 64;
 const TRAILER: usize = 32;
 
 /// Where a blob is. Length 0: there is none.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Blob {
     pub(crate) offset: u64,
     pub(crate) length: u64,
@@ -43,9 +40,6 @@ impl Blob {
         self.pages.map(|start| start as usize..start as usize + page_checksum_bytes(self.length))
     }
 }
-
-/// Provides the repair of a blob that is verified lazily. Without one, the blob is verified when it is opened.
-pub(crate) type Repairs<'a> = Option<&'a dyn Fn(Blob) -> Repair>;
 
 /// A file of a disk as a [`Write`].
 pub(crate) struct Appending(pub(crate) Box<dyn DiskFile>);
@@ -134,8 +128,6 @@ pub(crate) struct SegmentFile {
     file: FileBytes,
     footer: (usize, usize),
     fingerprint: FileFingerprint,
-    /// The blobs that were used, by their offset. They outlive cached columns, so a page is verified only once.
-    blobs: Mutex<BTreeMap<u64, Arc<PagedBlob>>>,
 }
 
 impl SegmentFile {
@@ -147,12 +139,7 @@ impl SegmentFile {
         }
         let ends = check_ends(&file, expected);
         file.check(path, &(0..length), 0)?;
-        Ok(SegmentFile {
-            footer: ends.map_err(|what| corrupt(path, &what))?,
-            file,
-            fingerprint: expected,
-            blobs: Mutex::default(),
-        })
+        Ok(SegmentFile { footer: ends.map_err(|what| corrupt(path, &what))?, file, fingerprint: expected })
     }
 
     /// [`crate::Error::Io`] if the disk could not read some of these bytes.
@@ -205,27 +192,13 @@ impl SegmentFile {
         self.paged(blob, what)?.load_all().ok_or_else(|| mismatch(what))
     }
 
-    /// A blob whose pages are verified on first use, if it has several. A cascaded blob is lazy at any size, because it expands.
-    pub(crate) fn section(
-        &self,
-        blob: Blob,
-        is_cascaded: bool,
-        what: &str,
-        repairs: Repairs<'_>,
-    ) -> std::result::Result<Section, String> {
-        match repairs.filter(|_| is_cascaded || blob.length > PAGE_BYTES as u64) {
-            Some(repair) => Ok(Section::lazy(self.paged(blob, what)?, repair(blob))),
-            None => self.blob(blob, what).map(Section::from),
-        }
+    /// The position of the footer.
+    pub(crate) fn footer_extent(&self) -> Range<u64> {
+        self.footer.0 as u64..self.footer.1 as u64
     }
 
-    /// Whether bytes of a blob have changed since they were verified.
-    pub(crate) fn has_changed(&self, blob: Blob) -> bool {
-        let used = self.blobs.lock().get(&blob.offset).cloned();
-        used.is_some_and(|blob| blob.has_changed())
-    }
-
-    fn paged(&self, blob: Blob, what: &str) -> std::result::Result<Arc<PagedBlob>, String> {
+    /// A blob of which no page is verified yet.
+    pub(super) fn paged(&self, blob: Blob, what: &str) -> std::result::Result<PagedBlob, String> {
         let wrong = || format!("{what} lies outside of the file");
         let start = usize::try_from(blob.offset).map_err(|_| wrong())?;
         let length = usize::try_from(blob.length).map_err(|_| wrong())?;
@@ -233,15 +206,12 @@ impl SegmentFile {
         if !start.is_multiple_of(ALIGNMENT) {
             return Err(format!("{what} is not aligned"));
         }
-        let new = || {
-            let pages = blob.page_checksums().map(|at| self.file.bytes.slice_with_length(self.footer.0 + at.start, at.len()));
-            Arc::new(PagedBlob::new(&self.file, start..end, blob.checksum, pages))
-        };
-        Ok(Arc::clone(self.blobs.lock().entry(blob.offset).or_insert_with(new)))
+        let pages = blob.page_checksums().map(|at| self.file.bytes.slice_with_length(self.footer.0 + at.start, at.len()));
+        Ok(PagedBlob::new(&self.file, start..end, blob.checksum, pages))
     }
 }
 
-fn mismatch(what: &str) -> String {
+pub(super) fn mismatch(what: &str) -> String {
     format!("{what} does not match its checksum")
 }
 

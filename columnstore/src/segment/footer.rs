@@ -1,5 +1,7 @@
 //! The footer of a segment: the type, blobs and statistics of each column.
 
+use std::hash::{DefaultHasher, Hash, Hasher};
+
 use arrow::datatypes::DataType;
 use capnp::message::{Builder, ReaderOptions};
 use stoa_schema::segment_capnp::{blob, bounds, collated_summary, column, segment_footer};
@@ -8,7 +10,7 @@ use stoa_types::Collation;
 use super::file::Blob;
 use super::sketch::FooterSketch;
 use crate::Datum;
-use crate::disk::paged::{offset_in, page_checksum_bytes};
+use crate::disk::paged::{PagedBlob, offset_in, page_checksum_bytes};
 use crate::encoding::Encoding;
 use crate::index::alphabet::Alphabet;
 use crate::index::collated::CollatedSummary;
@@ -70,6 +72,47 @@ impl ColumnFooter {
         }
         let of_zones = if self.key_zones.length > 0 { crate::version::VERSION_5 } else { 0 };
         self.encoding.version().max(of_zones).max(required_version(&self.children))
+    }
+
+    /// Estimates its heap memory, with the page state of its blobs.
+    pub(super) fn heap_bytes(&self) -> usize {
+        /// The allocations for a type, a sketch and an open column.
+        const SMALL_PARTS: usize = 256;
+        let zones = std::iter::once(&self.zone).chain(self.collated.iter().map(|summary| &summary.zone));
+        let bounds = zones.flat_map(|zone| zone.min.iter().chain(&zone.max));
+        let bounds = bounds.map(|bound| if let Datum::Bytes(bytes) = bound { bytes.len() } else { 0 });
+        let blobs = self.own_blobs().into_iter().filter(|blob| blob.length > 0).map(|blob| PagedBlob::heap_bytes(blob.length));
+        let children = self.children.iter().map(|child| size_of::<ColumnFooter>() + child.heap_bytes());
+        SMALL_PARTS + self.collated.as_deref().map_or(0, size_of_val) + bounds.chain(blobs).chain(children).sum::<usize>()
+    }
+
+    /// A hash of all fields, which shows whether an entry that is decoded again is still the verified one.
+    pub(super) fn digest(&self) -> u32 {
+        let ColumnFooter { ty, encoding, is_cascaded, collated, zone, distinct, sketch, frequent, raw_bytes, children, .. } =
+            self;
+        let mut state = DefaultHasher::new();
+        (ty, encoding, is_cascaded, self.own_blobs(), distinct, sketch.identity(), raw_bytes).hash(&mut state);
+        (frequent.first, frequent.tenth, children.len(), collated.is_some()).hash(&mut state);
+        hash_zone(zone, &mut state);
+        if let Some(CollatedSummary { collation, zone, extremes, alphabet }) = collated.as_deref() {
+            (collation, extremes, alphabet).hash(&mut state);
+            hash_zone(zone, &mut state);
+        }
+        children.iter().for_each(|child| child.digest().hash(&mut state));
+        state.finish() as u32
+    }
+}
+
+fn hash_zone(Zone { min, max, exact, nulls, rows }: &Zone, state: &mut DefaultHasher) {
+    (exact, nulls, rows).hash(state);
+    for bound in [min, max] {
+        bound.as_ref().map(std::mem::discriminant).hash(state);
+        match bound {
+            Some(Datum::Int(value)) => value.hash(state),
+            Some(Datum::Float(value)) => value.to_bits().hash(state),
+            Some(Datum::Bytes(value)) => value.hash(state),
+            None => {}
+        }
     }
 }
 
@@ -170,16 +213,24 @@ fn write_bounds(zone: &Zone, mut to: bounds::Builder<'_>) {
 
 /// Reads a footer; `Err` describes the damage.
 pub(crate) fn decode_footer(bytes: &[u8]) -> Result<(u64, Vec<ColumnFooter>), String> {
+    // The bytes may be mapped, so a copy is parsed. Positions in it are those in the footer.
+    decode_columns(&arrow::buffer::Buffer::from_slice_ref(bytes), 0..u32::MAX)
+}
+
+/// Reads the entry of one column in place, if it still has the [digest](ColumnFooter::digest) that it had in the verified footer.
+pub(super) fn decode_column(bytes: &[u8], at: usize, digest: u32) -> Option<ColumnFooter> {
+    decode_columns(bytes, at as u32..at as u32 + 1).ok()?.1.pop().filter(|column| column.digest() == digest)
+}
+
+fn decode_columns(bytes: &[u8], wanted: std::ops::Range<u32>) -> Result<(u64, Vec<ColumnFooter>), String> {
     let damaged = |e: capnp::Error| format!("its footer cannot be read ({e})");
     let mut options = ReaderOptions::new();
     options.traversal_limit_in_words(Some(bytes.len().saturating_mul(2))).nesting_limit(2 * MAX_DEPTH as i32);
-    // The bytes may be mapped, so a copy is parsed. Positions in it are those in the footer.
-    let bytes = arrow::buffer::Buffer::from_slice_ref(bytes);
-    let message = capnp::serialize::read_message_from_flat_slice(&mut bytes.as_slice(), options).map_err(damaged)?;
+    let message = capnp::serialize::read_message_from_flat_slice(&mut &*bytes, options).map_err(damaged)?;
     let footer = message.get_root::<segment_footer::Reader<'_>>().map_err(damaged)?;
-    let rows = footer.get_rows();
-    let columns = footer.get_columns().map_err(damaged)?;
-    let read = columns.iter().map(|c| read_column(c, rows, &bytes).map_err(damaged)?);
+    let (rows, columns) = (footer.get_rows(), footer.get_columns().map_err(damaged)?);
+    let read =
+        (wanted.start..wanted.end.min(columns.len())).map(|at| read_column(columns.get(at), rows, bytes).map_err(damaged)?);
     Ok((rows, read.collect::<Result<_, String>>()?))
 }
 

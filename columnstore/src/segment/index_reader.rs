@@ -61,13 +61,12 @@ impl KeyColumns<'_> {
 }
 
 impl<'a> IndexReader<'a> {
-    /// Opens the index on the columns `key`, of which the first `used` are compared. `None` if it is not built, or if `may_open`
-    /// refuses one of these columns.
-    pub fn open(segment: &'a Segment, key: &[u32], used: usize, may_open: &dyn Fn(usize) -> bool) -> Option<IndexReader<'a>> {
+    /// Opens the index on the columns `key`, of which the first `used` are compared. `None` if it is not built.
+    pub fn open(segment: &'a Segment, key: &[u32], used: usize) -> Option<IndexReader<'a>> {
         let column = |&ordinal: &u32| {
             let values = match segment.unencoded(ordinal as usize) {
                 Some(values) => Values::InMemory(values),
-                None => Values::Stored(may_open(ordinal as usize).then(|| segment.pin(ordinal as usize))?.ok()?),
+                None => Values::Stored(segment.pin(ordinal as usize).ok()?),
             };
             Some((values, ordered_column(&segment.def, ordinal).collation))
         };
@@ -85,6 +84,13 @@ impl<'a> IndexReader<'a> {
     /// Ascending ranges of positions that include those of the keys. Also `None` if there are more than `most` positions.
     pub fn positions(&mut self, keys: &KeyRanges, most: usize) -> Option<Vec<Range<usize>>> {
         self.search.positions(keys, most, &mut |row, key| self.columns.write_all(row, key))
+    }
+
+    /// The first position at or after `from` whose key is not below one of integers.
+    pub(crate) fn seek_integers(&mut self, values: impl Iterator<Item = i64>, from: usize) -> Option<usize> {
+        let mut bound = vec![];
+        values.for_each(|value| push_value(Some(&Datum::Int(value.into())), &mut bound));
+        self.search.seek(&bound, from, &mut |row, key| self.columns.write_all(row, key))
     }
 
     /// The row at a position.

@@ -3,10 +3,12 @@
 //! They are derived data. Each copy builds its own, and they are not logged, synced, shipped or backed up. A damaged one is discarded and
 //! built again. Until then scans do without it, and the check of a unique key builds it on the spot.
 //!
+//! A unique key has a hash index and an ordered one, but only the latter if the segment [is sorted](Segment::sorted_key_index) by it.
+//!
 //! Earlier releases stored a hash index for each prefix of a secondary index. These *legacy* files serve equalities until the segment has
 //! its ordered indexes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
@@ -18,36 +20,43 @@ use parking_lot::{Mutex, RwLock};
 use stoa_kernels::hash::combine;
 use stoa_types::KeyColumn;
 
+use super::index_reader::IndexReader;
 use super::stored::StoredSegment;
 use super::{Segment, SegmentDisk, ticks};
-use crate::Result;
-use crate::cache::{Cached, Charged};
+use crate::cache::{CachedMap, Group};
 use crate::definition::collation::comparison_key;
 use crate::definition::indexes::{ordered_column, table_indexes};
 use crate::disk::Disk;
 use crate::disk::FileBytes;
 use crate::disk::mapped::failed;
+use crate::disk::waiting::{ensure_may_wait, may_wait};
 use crate::error::{corrupt, io_error};
+use crate::index::key_encoding::MAX_KEY_BYTES;
 use crate::index::key_index::spread;
 use crate::index::ordered::Search;
 use crate::index::pages::Damaged;
-use crate::index::segment_index::{IndexKind, SegmentIndex};
+use crate::index::segment_index::{HashIndex, IndexKind, SegmentIndex, is_integer_key};
+use crate::{Datum, Result};
 
 /// Smaller segments build their indexes in memory on first use, which costs about as much as opening a file.
 const MIN_FILE_ROWS: usize = 4096;
+/// The zone maps of a sorted column find a longer key if at most this many rows share one of its values, on average.
+const MAX_RUN: u64 = 16;
 
 /// Asks the data directory to build missing index files.
 pub(crate) type WakeIndexer = Arc<OnceLock<Box<dyn Fn() + Send + Sync>>>;
 
-type CachedIndex = Cached<Charged<SegmentIndex>>;
+type Probed<T> = std::result::Result<T, Damaged>;
 
 /// The indexes that a segment has.
 #[derive(Default)]
 pub(super) struct Indexes {
     /// By [`Segment::index_owner`]. `None`: the file is not opened yet.
     known: RwLock<BTreeMap<u64, Option<Arc<SegmentIndex>>>>,
-    /// Those of a segment that is too small for index files.
-    cached: RwLock<BTreeMap<u64, Arc<CachedIndex>>>,
+    /// Those that have no file, because the segment is too small or the disk does not take it.
+    cached: CachedMap<SegmentIndex>,
+    /// The hash indexes that a sorted segment does without.
+    needless: RwLock<BTreeSet<u64>>,
     /// Held while a file is written or removed. Commits may wait for it, so its holder never yields to the scheduler.
     writing: Mutex<()>,
     /// Keeps a statement and the background pass from doing the same build.
@@ -73,27 +82,36 @@ impl StoredSegment {
     }
 
     fn map_index_with(&self, owner: u64, advise: fn(&FileBytes)) -> Option<SegmentIndex> {
-        SegmentIndex::open(owner, self.index_home()?.disk.map(&self.index_path(owner)).inspect(advise).ok()?.bytes).ok()
+        SegmentIndex::open(owner, self.index_home()?.disk.map(&self.index_path(owner)).inspect(advise).ok()?).ok()
     }
 
-    /// Runs `probe` on an index; `None` if that is missing or turns out to be damaged.
-    fn probe_index<T>(&self, owner: u64, probe: impl Fn(&SegmentIndex) -> std::result::Result<T, Damaged>) -> Option<T> {
-        let known = self.indexes.known.read().get(&owner)?.clone();
-        let index = known.or_else(|| {
-            let index = Arc::new(self.map_index(owner)?);
-            self.indexes.known.write().entry(owner).and_modify(|known| *known = Some(Arc::clone(&index)));
-            Some(index)
-        });
-        let found = index.and_then(|index| probe(&index).ok());
-        if found.is_none() {
-            self.discard_index(owner);
+    /// Runs `probe` on an index; `None` if that is missing.
+    fn try_index<T>(&self, owner: u64, probe: impl Fn(&SegmentIndex) -> Probed<T>) -> Option<Probed<T>> {
+        let known = self.indexes.known.read().get(&owner).cloned();
+        if let Some(Some(mapped)) = &known {
+            return Some(probe(mapped));
         }
-        found
+        if let Some(cached) = self.indexes.cached.get(owner) {
+            return Some(probe(&cached));
+        }
+        known.filter(|_| may_wait())?;
+        let Some(mapped) = self.map_index(owner).map(Arc::new) else { return Some(Err(Damaged)) };
+        self.indexes.known.write().entry(owner).and_modify(|known| *known = Some(Arc::clone(&mapped)));
+        Some(probe(&mapped))
+    }
+
+    /// The same; also `None` if the index turns out to be damaged, and is discarded.
+    fn probe_index<T>(&self, owner: u64, probe: impl Fn(&SegmentIndex) -> Probed<T>) -> Option<T> {
+        self.try_index(owner, probe)?.inspect_err(|Damaged| self.discard_index(owner)).ok()
+    }
+
+    fn lacks_index(&self, owner: u64) -> bool {
+        !self.has_index(owner) && !self.indexes.needless.read().contains(&owner)
     }
 
     /// Removes a damaged index, and has it rebuilt.
     pub(super) fn discard_index(&self, owner: u64) {
-        if self.has_index(owner) {
+        if self.has_index(owner) && may_wait() {
             tracing::warn!(file = %self.index_path(owner).display(), "an index file is unreadable and will be rebuilt");
             self.remove_indexes(|other| other == owner);
             if let Some(wake) = self.home().and_then(|home| home.indexer.as_ref()?.get()) {
@@ -218,40 +236,57 @@ impl Segment {
         Some(rows)
     }
 
-    /// Runs `probe` on an index, which is built if necessary. It stays in memory if it cannot be stored and read back.
+    /// The ordered index of a unique key that has no hash index, because the segment is sorted by it.
+    pub(crate) fn sorted_key_index(&self, key: &[u32]) -> Option<IndexReader<'_>> {
+        let lacks_hashes = !self.stored.has_index(self.index_owner(key));
+        (lacks_hashes && self.is_sorted_by(key)).then(|| IndexReader::open(self, key, key.len()))?
+    }
+
+    /// Whether the ordered index shows that the rows are in the order of a key of integers, which zone maps therefore find.
+    fn is_sorted_by(&self, key: &[u32]) -> bool {
+        let fits = |(at, ordinal): (usize, &u32)| {
+            let footer = is_integer_key(&self.def.columns[*ordinal as usize].ty).then(|| self.footer(*ordinal as usize));
+            footer.and_then(Result::ok).is_some_and(|footer| {
+                let has_long_runs = at == 0 && key.len() > 1 && footer.distinct * MAX_RUN < footer.zone.rows;
+                !has_long_runs
+                    && footer.zone.nulls == 0
+                    && matches!(footer.zone.max, Some(Datum::Int(max)) if max <= i64::MAX.into())
+            })
+        };
+        self.stores_indexes()
+            && key.len() * (1 + size_of::<i64>()) <= MAX_KEY_BYTES
+            && key.iter().enumerate().all(fits)
+            && self.search_ordered(key).is_some_and(|(_, search)| search.is_in_row_order())
+    }
+
+    /// Runs `probe` on an index, which is built if necessary. It is cached in memory if it cannot be stored and read back.
     pub(crate) fn with_index<T>(
         &self,
         kind: IndexKind,
         columns: &[u32],
-        probe: impl Fn(&SegmentIndex) -> std::result::Result<T, Damaged>,
+        probe: impl Fn(&SegmentIndex) -> Probed<T>,
     ) -> Result<T> {
         let (stored, owner) = (&self.stored, self.owner_of(kind, columns));
-        let invalid = |Damaged| corrupt(self.path(), "an index was damaged in memory");
-        if self.rows() < MIN_FILE_ROWS && !self.is_in_memory() {
-            let slot = stored.indexes.cached.read().get(&owner).cloned();
-            let slot = slot.unwrap_or_else(|| Arc::clone(stored.indexes.cached.write().entry(owner).or_default()));
-            let index = slot.get_or_try_insert(|| {
-                let bytes = self.build_index(kind, columns, || ())?;
-                let size = bytes.len();
-                SegmentIndex::open(owner, bytes).map(|index| Charged::new(index, size)).map_err(invalid)
-            })?;
-            return probe(&index).map_err(invalid);
-        }
         if let Some(found) = stored.probe_index(owner, &probe) {
             return Ok(found);
         }
+        if !self.is_in_memory() || self.rows() >= MIN_FILE_ROWS {
+            ensure_may_wait()?;
+        }
         let _writing = stored.indexes.writing.lock();
         // Another thread may have built it meanwhile.
-        let known = stored.indexes.known.read().get(&owner).cloned();
-        if let Some(found) = known.and_then(|known| probe(&*known.or_else(|| stored.map_index(owner).map(Arc::new))?).ok()) {
+        if let Some(Ok(found)) = stored.try_index(owner, &probe) {
             return Ok(found);
         }
+        let invalid = |Damaged| corrupt(self.path(), "an index was damaged in memory");
         let bytes = self.build_index(kind, columns, || ())?;
         let mapped = stored.write_index(owner, &bytes).ok().and_then(|()| stored.map_index(owner));
-        let built = SegmentIndex::open(owner, bytes).map_err(invalid)?;
+        let (size, built) = (bytes.len(), SegmentIndex::open(owner, bytes).map_err(invalid)?);
         let found = probe(&built).map_err(invalid)?;
-        let index = mapped.filter(|mapped| mapped.verify().is_ok()).unwrap_or(built);
-        stored.indexes.known.write().insert(owner, Some(Arc::new(index)));
+        match mapped.filter(|mapped| mapped.verify().is_ok()) {
+            Some(mapped) => _ = stored.indexes.known.write().insert(owner, Some(Arc::new(mapped))),
+            None => _ = stored.indexes.cached.insert(owner, built, size, &Group::default()),
+        }
         Ok(found)
     }
 
@@ -308,10 +343,24 @@ impl Segment {
         Ok(())
     }
 
+    /// The index files to build. The ordered ones come first, because they show which hash indexes are needless.
+    fn needed_indexes(&self) -> impl Iterator<Item = (u64, IndexKind, &[u32])> {
+        let mut all = Vec::from_iter(self.index_files().into_iter().map(|(owner, (kind, columns))| (owner, kind, columns)));
+        all.sort_by_key(|(_, kind, _)| *kind == IndexKind::Equality);
+        all.into_iter().filter(move |(owner, kind, columns)| {
+            let is_needless = *kind == IndexKind::Equality && self.is_sorted_by(columns);
+            if is_needless {
+                self.stored.indexes.needless.write().insert(*owner);
+                self.stored.remove_indexes(|other| other == *owner);
+            }
+            !is_needless
+        })
+    }
+
     /// Writes the index files of a new segment from its rows. After a failure the background build tries again.
     pub(crate) fn write_indexes(&self, values: &[ArrayRef]) {
         let read = |at: usize, rows: Range<usize>| Ok(values[at].slice(rows.start, rows.len()));
-        for (owner, (kind, columns)) in self.index_files() {
+        for (owner, kind, columns) in self.needed_indexes() {
             let built = self.index_of(kind, columns, stoa_scheduler::checkpoint, &read);
             let _ = built.and_then(|bytes| self.stored.write_index(owner, &bytes));
         }
@@ -325,7 +374,7 @@ impl Segment {
 
     /// Builds the index files that are missing, and then removes the legacy ones.
     pub(crate) fn build_indexes(&self) -> Result<()> {
-        for (owner, (kind, columns)) in self.index_files() {
+        for (owner, kind, columns) in self.needed_indexes() {
             let _building = self.stored.indexes.building.lock();
             if self.stored.has_index(owner) {
                 continue;
@@ -342,13 +391,16 @@ impl Segment {
     }
 
     pub(crate) fn lacks_indexes(&self) -> bool {
-        self.index_files().into_keys().any(|owner| !self.stored.has_index(owner))
+        self.index_files().into_keys().any(|owner| self.stored.lacks_index(owner))
     }
 
     /// Takes over the index files that an earlier process left, and returns their paths.
     pub(crate) fn adopt_indexes(&self) -> Vec<PathBuf> {
-        let exists = |owner: &u64| self.index_length(*owner).is_some();
-        let (mut found, missing): (Vec<u64>, Vec<u64>) = self.index_files().into_keys().partition(exists);
+        let (files, smallest) = (self.index_files(), HashIndex::min_bytes(self.rows()));
+        // Earlier releases stored a small sparse index in place of the hash index of a sorted key.
+        let is_ordered = |owner: &u64| files.get(owner).is_some_and(|(kind, _)| *kind == IndexKind::Ordered);
+        let exists = |owner: &u64| self.index_length(*owner).is_some_and(|length| length >= smallest || is_ordered(owner));
+        let (mut found, missing): (Vec<u64>, Vec<u64>) = files.keys().copied().partition(exists);
         if !missing.is_empty() {
             found.extend(self.legacy_owners().into_iter().filter(exists));
         }

@@ -25,7 +25,8 @@ impl Segment {
     pub fn json_slot(&self, ordinal: usize, path: &ShreddedPath) -> Result<JsonSlot> {
         let schema = self.json_schema(ordinal)?;
         let def = schema.as_ref().and_then(|schema| schema.slots.get(path.slot)).ok_or_else(|| self.no_column(ordinal))?;
-        let zone = &self.child_footer(ordinal, &[path.child])?.zone;
+        let footer = self.pin_footer(ordinal, &[path.child])?;
+        let zone = footer.zone();
         let few = 0..i128::from(zone.rows) / ROWS_PER_ENTRY;
         let range = match (&zone.min, &zone.max) {
             (Some(Datum::Int(low)), Some(Datum::Int(high))) if few.contains(&high.saturating_sub(*low)) => {

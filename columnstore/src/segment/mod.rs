@@ -2,12 +2,14 @@
 //! read as a segment too, whose bytes are in memory.
 
 mod aligned;
+mod blobs;
 mod build;
 mod children;
 mod claim;
 mod collated;
 pub(crate) mod collated_filter;
 mod column;
+mod column_entry;
 mod file;
 mod footer;
 mod heap_column;
@@ -18,6 +20,7 @@ mod json;
 mod new_file;
 mod opened;
 mod page_repair;
+pub(crate) mod pinned_footer;
 mod rows;
 mod sketch;
 pub(crate) mod sort;
@@ -32,6 +35,7 @@ use std::sync::{Arc, OnceLock};
 use arrow::array::ArrayRef;
 
 use crate::definition::TableDef;
+use crate::disk::waiting::{ensure_may_wait, without_waiting};
 use crate::encoding::Encoding;
 use crate::error::corrupt;
 use crate::index::frequent::Frequent;
@@ -39,9 +43,7 @@ use crate::index::sketch::Sketch;
 use crate::index::summary::{Summary, summarize};
 use crate::index::zone::{Verdict, Zone};
 use crate::{Error, Predicate, Result};
-use footer::ColumnFooter;
 use heap_column::HeapColumn;
-use opened::{ColumnSlot, Opened};
 use stored::{SegmentSource, StoredSegment};
 
 pub(crate) use crate::options::integrity::FileFingerprint;
@@ -58,6 +60,9 @@ pub use state_file::ViewState;
 pub(crate) use states::StateFolder;
 pub use stored::VerifiedFile;
 pub(crate) use stored::{SegmentDisk, check_fingerprint};
+
+/// A thread that must not wait may encode this many rows in memory.
+const QUICKLY_ENCODED: usize = 4 * crate::BLOCK_ROWS;
 
 /// A segment of a table. Its file is opened when first needed, each column is checked when first used.
 pub struct Segment {
@@ -206,37 +211,10 @@ impl Segment {
         self.child(ordinal, &[])
     }
 
-    fn column_of<'a>(
-        &self,
-        opened: &'a Opened,
-        footer: &ColumnFooter,
-        at: usize,
-        ordinal: usize,
-        path: &[usize],
-    ) -> Result<(Arc<Column>, &'a ColumnSlot)> {
-        self.stored.compare_stamp_if_needed(opened);
-        let slot = opened.columns.get(at).and_then(|slot| path.iter().try_fold(slot, |slot, at| slot.children.get(*at)));
-        let slot = slot.ok_or_else(|| self.no_column(ordinal))?.of_type(footer, &self.def.columns[ordinal].ty);
-        let column = slot.open(&opened.file, footer, &self.stored.cached, Some(&|blob| self.page_repair(opened, ordinal, blob)));
-        opened.file.check(self.path(), &footer.extent())?;
-        if opened.is_changed(at) {
-            return Err(self.column_error(ordinal, "its data does not match its checksum"));
-        }
-        Ok((column.map_err(|what| self.column_error(ordinal, &what))?, slot))
-    }
-
     /// Whether [`Segment::column`] returns at once, without verifying, repairing or encoding many values.
     #[must_use]
     pub fn is_ready(&self, ordinal: usize) -> bool {
-        const QUICKLY_ENCODED: usize = 4 * crate::BLOCK_ROWS;
-        let opened = |at: usize| {
-            let opened = self.stored.current().filter(|opened| !opened.is_changed(at))?;
-            Some(opened.columns.get(at)?.of_type(opened.footers.get(at)?, &self.def.columns.get(ordinal)?.ty))
-        };
-        match self.place(ordinal) {
-            Ok(at) => opened(at).is_some_and(|slot| slot.column.is_present()),
-            Err(slot) => self.memory.is_none() || self.rows() <= QUICKLY_ENCODED || slot.get().is_some(),
-        }
+        without_waiting(|| self.pin(ordinal).is_ok_and(|column| column.encoded().load_all().is_ok())) == Some(true)
     }
 
     /// Checks the file for changes before a point query, unless that was just done. Returns whether it has always been intact.
@@ -260,6 +238,9 @@ impl Segment {
         if let Some(column) = slot.get() {
             return Ok(column);
         }
+        if self.memory.is_some() && self.rows() > QUICKLY_ENCODED {
+            ensure_may_wait()?;
+        }
         let made = Box::new(match &self.memory {
             Some(memory) => build::build_in_memory(&memory.columns[ordinal])?,
             None => HeapColumn::initial(&self.def, ordinal, self.rows())?,
@@ -281,12 +262,12 @@ impl Segment {
         corrupt(self.path(), &format!("column '{}': {what}", self.def.columns.get(ordinal).map_or("", |c| &c.name)))
     }
 
-    /// The zone map of a column, without touching the column's bytes.
+    /// The zone map of a column, without touching the column's bytes. It stays in memory for the life of the segment.
     ///
     /// # Errors
     /// As [`Segment::column`].
     pub fn zone(&self, ordinal: usize) -> Result<&Zone> {
-        Ok(&self.footer(ordinal)?.zone)
+        Ok(&self.pin_footer(ordinal, &[])?.keep().zone)
     }
 
     /// The verdict of a column's zone map about a predicate, from the footer alone.
@@ -294,7 +275,7 @@ impl Segment {
     /// # Errors
     /// As [`Segment::column`].
     pub fn verdict(&self, ordinal: usize, predicate: &Predicate) -> Result<Verdict> {
-        Ok(column::footer_verdict(self.footer(ordinal)?, predicate))
+        self.child_verdict(ordinal, &[], predicate)
     }
 
     /// The figures of a column.
@@ -316,7 +297,7 @@ impl Segment {
         })
     }
 
-    /// What a column takes, from the footer alone.
+    /// What a column takes, from the footer alone. It stays in memory for the life of the segment.
     ///
     /// # Errors
     /// If the footer cannot be read, or there is no such column.
@@ -329,16 +310,7 @@ impl Segment {
     /// # Errors
     /// As [`Segment::stored_column`].
     pub fn stored_child(&self, ordinal: usize, path: &[usize]) -> Result<StoredColumn<'_>> {
-        let footer = self.child_footer(ordinal, path)?;
-        let [data, block_zones, index_bytes] = footer.sizes();
-        Ok(StoredColumn {
-            encoding: footer.encoding,
-            raw_bytes: footer.raw_bytes,
-            bytes: data + block_zones,
-            index_bytes,
-            zone: &footer.zone,
-            distinct: footer.distinct,
-        })
+        Ok(self.pin_footer(ordinal, path)?.keep().stored())
     }
 
     /// The encoding of a column, which is not opened for it.
@@ -369,19 +341,6 @@ impl Segment {
         Ok((footer.raw_bytes, footer.sizes().iter().sum()))
     }
 
-    fn footer(&self, ordinal: usize) -> Result<&ColumnFooter> {
-        let at = match self.place(ordinal) {
-            Ok(at) => at,
-            Err(slot) => return Ok(&self.on_heap(ordinal, slot)?.footer),
-        };
-        let (footer, column) = (self.stored.opened()?.footers.get(at), self.def.columns.get(ordinal));
-        let (Some(footer), Some(column)) = (footer, column) else { return Err(self.no_column(ordinal)) };
-        if !self.def.layout.can_read(&footer.ty, &column.ty) {
-            return Err(self.column_error(ordinal, &format!("it has type {} instead of {}", footer.ty, column.ty)));
-        }
-        Ok(footer)
-    }
-
     fn no_column(&self, ordinal: usize) -> Error {
         Error::Invalid(format!("column {ordinal} does not exist in {}", self.path().display()))
     }
@@ -396,7 +355,7 @@ impl Segment {
         let opened = self.stored.opened_without_repair()?;
         (0..self.def.columns.len()).try_for_each(|ordinal| {
             let footer = self.footer(ordinal)?;
-            let checked = self.place(ordinal).map_or(Ok(()), |_| opened.check_column(footer));
+            let checked = self.place(ordinal).map_or(Ok(()), |_| opened.check_column(&footer));
             opened.file.check(self.path(), &footer.extent())?;
             checked.map_err(|what| self.column_error(ordinal, &what))
         })

@@ -1,32 +1,27 @@
 //! An open segment file, and the detection of changes under its mapping.
 //!
 //! A page is verified on first use. After that, a reader compares the file's [`FileStamp`], and verifies the mapping again if it
-//! differs. Readers borrow footers without a lock, so a repair does not replace an [`Opened`] but appends a successor.
+//! differs. Readers borrow it without a lock, so a repair does not replace an [`Opened`] but appends a successor.
 
+use std::ops::Deref;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering, fence};
 use std::sync::{Arc, LazyLock, OnceLock};
 use std::time::Instant;
 
-use arrow::datatypes::DataType;
 use parking_lot::Mutex;
 
-use super::file::{Repairs, SegmentFile};
-use super::footer::{ColumnFooter, decode_footer};
-use super::{Column, FileFingerprint};
-use crate::Result;
-use crate::cache::{Cached, Group};
+use super::FileFingerprint;
+use super::blobs::{BlobReader, UsedBlobs};
+use super::column_entry::{ColumnEntry, ColumnSlot};
+use super::file::SegmentFile;
+use super::footer::{ColumnFooter, decode_column, decode_footer, required_version};
+use crate::cache::{CachedMap, Charged, Group, Member};
+use crate::disk::atomic_bits::AtomicBits;
+use crate::disk::waiting::{ensure_may_wait, may_wait};
 use crate::disk::{Disk, FileBytes, FileStamp};
 use crate::error::corrupt;
-
-/// Estimates the heap memory of an open column: its block directories and NULL bitmap. Decoded values are charged separately.
-fn open_bytes(footer: &ColumnFooter) -> usize {
-    const COLUMN_BYTES: usize = 2 << 10;
-    const BLOCK_BYTES: usize = 24;
-    let rows = footer.zone.rows as usize;
-    let nulls = if (1..footer.zone.rows).contains(&footer.zone.nulls) { rows / 8 } else { 0 };
-    COLUMN_BYTES + BLOCK_BYTES * (rows / crate::BLOCK_ROWS) + nulls
-}
+use crate::{Error, Result};
 
 /// Monotonic time in nanoseconds, never 0.
 pub(crate) fn ticks() -> u64 {
@@ -34,69 +29,52 @@ pub(crate) fn ticks() -> u64 {
     START.elapsed().as_nanos() as u64 + 1
 }
 
-/// A column and its children, each opened on first use and after an eviction.
-pub(super) struct ColumnSlot {
-    pub column: Cached<Column>,
-    /// The pin of a column that was borrowed from the segment.
-    pub borrowed: OnceLock<Arc<Column>>,
-    pub children: Vec<ColumnSlot>,
-    /// The type in which it is read, if that is wider than the stored one.
-    wide: Option<DataType>,
-    /// The same column in another type. Snapshots from before and after a widening share the file.
-    next: OnceLock<Box<ColumnSlot>>,
+type Pin = Arc<Member<ColumnEntry>>;
+
+/// The entry of a column, which stays in the cache while this exists.
+pub(super) struct PinnedEntry<'a> {
+    pub opened: &'a Opened,
+    /// Its place in the file.
+    pub at: usize,
+    entry: Pin,
 }
 
-impl ColumnSlot {
-    fn new(footer: &ColumnFooter) -> ColumnSlot {
-        ColumnSlot {
-            column: Cached::default(),
-            borrowed: OnceLock::new(),
-            wide: None,
-            next: OnceLock::new(),
-            children: footer.children.iter().map(ColumnSlot::new).collect(),
-        }
+impl Deref for PinnedEntry<'_> {
+    type Target = ColumnEntry;
+
+    fn deref(&self) -> &ColumnEntry {
+        &self.entry
+    }
+}
+
+impl<'a> PinnedEntry<'a> {
+    /// Pins it for as long as the file is open.
+    pub fn keep(self) -> &'a ColumnEntry {
+        let borrowed = self.opened.borrowed.get_or_init(|| (0..self.opened.columns()).map(|_| OnceLock::new()).collect());
+        borrowed[self.at].get_or_init(|| self.entry)
     }
 
-    /// The slot that reads a top-level column in the type of its table.
-    pub fn of_type(&self, footer: &ColumnFooter, ty: &DataType) -> &ColumnSlot {
-        if !ty.is_numeric() || self.wide.as_ref().unwrap_or(&footer.ty) == ty {
-            return self;
-        }
-        self.next.get_or_init(|| Box::new(ColumnSlot { wide: Some(ty.clone()), ..ColumnSlot::new(footer) })).of_type(footer, ty)
-    }
-
-    /// Opens the column with its descendants; `Err` describes the damage.
-    pub fn open(
-        &self,
-        file: &SegmentFile,
-        footer: &ColumnFooter,
-        group: &Group,
-        repairs: Repairs<'_>,
-    ) -> std::result::Result<Arc<Column>, String> {
-        if let Some(column) = self.column.get() {
-            return Ok(column);
-        }
-        let children = self.children.iter().zip(&footer.children).map(|(slot, footer)| slot.open(file, footer, group, repairs));
-        let children = children.collect::<std::result::Result<Vec<_>, _>>()?;
-        let mut column = Column::open(file, footer, &children.iter().map(Arc::as_ref).collect::<Vec<_>>(), repairs)?;
-        if let Some(ty) = &self.wide {
-            Arc::get_mut(&mut column.encoded).ok_or("it cannot be widened")?.widen_to(ty);
-        }
-        Ok(self.column.insert(column, open_bytes(footer), group))
-    }
-
-    fn is_used(&self) -> bool {
-        self.column.was_filled() || self.children.iter().chain(self.next.get().map(Box::as_ref)).any(ColumnSlot::is_used)
+    /// To be called before bytes of the column are verified.
+    pub fn note_read(&self) {
+        self.has_all_pages.get_or_init(|| self.opened.read.set(self.at));
+        // Either the search for changes finds the bit, or the verification finds the change.
+        fence(Ordering::SeqCst);
     }
 }
 
 pub(super) struct Opened {
     pub file: SegmentFile,
     pub rows: u64,
-    pub footers: Vec<ColumnFooter>,
-    pub columns: Vec<ColumnSlot>,
+    version: u32,
+    /// The [`ColumnFooter::digest`] of each column. It also counts the rest of this value.
+    digests: Charged<Vec<u32>>,
+    entries: CachedMap<ColumnEntry>,
+    /// The entries that callers have borrowed from the segment.
+    borrowed: OnceLock<Box<[OnceLock<Pin>]>>,
+    /// The columns that were ever opened.
+    read: AtomicBits,
     /// The columns whose mapped bytes no longer match their checksums.
-    changed: Vec<AtomicBool>,
+    changed: AtomicBits,
     /// The stamp for which `changed` is valid. Locked while the mapping is verified.
     stamp: Mutex<Option<FileStamp>>,
     /// When the stamp was last compared, in [`ticks`].
@@ -104,6 +82,8 @@ pub(super) struct Opened {
     /// Scans that began at or before this time may have read changed bytes.
     tainted: AtomicU64,
     is_lent: AtomicBool,
+    /// Every byte was verified, so changes are also searched in columns that were not read.
+    is_verified: AtomicBool,
     pub successor: OnceLock<Box<Opened>>,
 }
 
@@ -112,27 +92,78 @@ impl Opened {
     pub fn new(path: &Path, bytes: FileBytes, expected: FileFingerprint, stamp: Option<FileStamp>) -> Result<Opened> {
         let file = SegmentFile::open(path, bytes, expected)?;
         let (rows, footers) = decode_footer(file.footer()).map_err(|what| corrupt(path, &what))?;
-        let (columns, changed) = footers.iter().map(|footer| (ColumnSlot::new(footer), AtomicBool::new(false))).unzip();
-        let (compared, tainted, is_lent, successor) = Default::default();
-        Ok(Opened { file, rows, footers, columns, changed, stamp: Mutex::new(stamp), compared, tainted, is_lent, successor })
+        let of_file = if file.is_mapped() { 0 } else { file.bytes().len() };
+        let bytes = size_of::<Opened>() + of_file + footers.len() * size_of::<u32>() + footers.len() / 4;
+        Ok(Opened {
+            file,
+            rows,
+            version: required_version(&footers),
+            digests: Charged::new(footers.iter().map(ColumnFooter::digest).collect(), bytes),
+            entries: CachedMap::default(),
+            borrowed: OnceLock::new(),
+            read: AtomicBits::new(footers.len()),
+            changed: AtomicBits::new(footers.len()),
+            stamp: Mutex::new(stamp),
+            compared: AtomicU64::new(0),
+            tainted: AtomicU64::new(0),
+            is_lent: AtomicBool::new(false),
+            is_verified: AtomicBool::new(false),
+            successor: OnceLock::new(),
+        })
+    }
+
+    /// The number of columns of the file.
+    pub fn columns(&self) -> usize {
+        self.digests.len()
+    }
+
+    /// The entry of a column, which is decoded unless it is cached.
+    #[inline]
+    pub fn entry(&self, path: &Path, at: usize, group: &Group) -> Result<PinnedEntry<'_>> {
+        let entry = self.entries.get(at as u64).map_or_else(|| self.decode_entry(path, at, group), Ok)?;
+        Ok(PinnedEntry { opened: self, at, entry })
+    }
+
+    #[cold]
+    fn decode_entry(&self, path: &Path, at: usize, group: &Group) -> Result<Pin> {
+        if at >= self.columns() {
+            return Err(Error::Invalid(format!("column {at} does not exist in {}", path.display())));
+        }
+        ensure_may_wait()?;
+        let Some(footer) = self.footer(at) else {
+            // A read error explains the mismatch.
+            self.file.check(path, &self.file.footer_extent())?;
+            return Err(corrupt(path, "its footer does not match its checksum"));
+        };
+        let bytes = footer.heap_bytes();
+        Ok(self.entries.insert(at as u64, ColumnEntry::new(footer), bytes, group))
+    }
+
+    /// `None` if the footer has changed since it was verified.
+    fn footer(&self, at: usize) -> Option<ColumnFooter> {
+        decode_column(self.file.footer(), at, self.digests[at])
     }
 
     /// Verifies every byte of the file.
     pub fn verify(&self, path: &Path) -> Result<()> {
-        let verified = self.file.verify(self.footers.iter().map(ColumnFooter::blobs));
+        // The file verifies its footer before it takes the first column.
+        let verified = self.file.verify((0..self.columns()).filter_map(|at| Some(self.footer(at)?.blobs())));
         // A read error explains the mismatch.
         self.file.check_since(path, 0)?;
-        verified.map_err(|what| corrupt(path, &what))
+        verified.map_err(|what| corrupt(path, &what))?;
+        self.is_verified.store(true, Ordering::SeqCst);
+        Ok(())
     }
 
     /// Whether all columns can be opened: correct checksums do not prove that.
     pub fn is_usable(&self) -> bool {
-        self.footers.iter().all(|footer| self.check_column(footer).is_ok())
+        (0..self.columns()).all(|at| self.footer(at).is_some_and(|footer| self.check_column(&footer).is_ok()))
     }
 
     /// Loads and validates all of a column, without repair.
     pub fn check_column(&self, footer: &ColumnFooter) -> std::result::Result<(), String> {
-        ColumnSlot::new(footer).open(&self.file, footer, &Group::default(), None).map(drop)
+        let blobs = BlobReader { file: &self.file, used: &UsedBlobs::default(), repairs: None };
+        ColumnSlot::new(footer).open(&blobs, footer, &Group::default()).map(drop)
     }
 
     /// Records that a column of an earlier opening reads these bytes in place of damaged ones.
@@ -142,11 +173,11 @@ impl Opened {
 
     /// The format version that the file requires.
     pub fn version(&self) -> u32 {
-        super::footer::required_version(&self.footers)
+        self.version
     }
 
     pub fn is_changed(&self, column: usize) -> bool {
-        self.changed.get(column).is_some_and(|changed| changed.load(Ordering::SeqCst))
+        column < self.columns() && self.changed.contains(column)
     }
 
     pub fn compared(&self) -> u64 {
@@ -161,8 +192,11 @@ impl Opened {
     /// Verifies the mapping if the stamp of the file differs. A file that was only touched, replaced or unlinked passes.
     pub fn compare_stamp(&self, disk: &dyn Disk, path: &Path) {
         let (now, stamp) = (ticks(), disk.stamp(path));
-        let mut known = self.stamp.lock();
+        let Some(mut known) = self.stamp.try_lock().or_else(|| may_wait().then(|| self.stamp.lock())) else { return };
         if *known != stamp {
+            if !may_wait() {
+                return;
+            }
             self.find_changes();
             *known = stamp;
         }
@@ -178,15 +212,29 @@ impl Opened {
     }
 
     fn find_changes(&self) {
-        for (at, footer) in self.footers.iter().enumerate().filter(|(at, _)| !self.is_changed(*at)) {
-            if footer.blobs().into_iter().any(|blob| self.file.has_changed(blob)) {
-                self.changed[at].store(true, Ordering::SeqCst);
-                // A reader opens the column and then checks the flag. Arm may move the acquire load below before the store.
-                fence(Ordering::SeqCst);
-                if self.columns[at].is_used() || self.is_lent.load(Ordering::SeqCst) {
+        fence(Ordering::SeqCst);
+        let (is_lent, is_verified) = (self.is_lent.load(Ordering::SeqCst), self.is_verified.load(Ordering::SeqCst));
+        for at in self.changed.missing(0..self.columns()) {
+            let is_read = is_lent || self.read.contains(at);
+            if (is_read || is_verified) && self.has_changed(at, is_lent || is_verified) {
+                self.changed.set(at);
+                if is_read {
                     self.tainted.fetch_max(self.compared().max(1), Ordering::AcqRel);
                 }
             }
+        }
+    }
+
+    /// Verifies the pages of a column that were used. If an eviction has lost which those are, or `is_whole`, it verifies all.
+    fn has_changed(&self, at: usize, is_whole: bool) -> bool {
+        let differs = |footer: &ColumnFooter| {
+            let mut blobs = footer.blobs().into_iter().filter(|blob| blob.length > 0);
+            blobs.any(|blob| !self.file.paged(blob, "").is_ok_and(|blob| blob.verify()))
+        };
+        match self.entries.get(at as u64) {
+            Some(entry) if !is_whole && entry.has_all_pages.get() == Some(&true) => entry.blobs.have_changed(),
+            Some(entry) => differs(&entry.footer),
+            None => self.footer(at).is_none_or(|footer| differs(&footer)),
         }
     }
 }

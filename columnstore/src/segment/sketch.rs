@@ -29,6 +29,11 @@ impl FooterSketch {
         Some(FooterSketch::Stored { place: start..start + bytes.len(), checksum: checksum(bytes), decoded: Arc::default() })
     }
 
+    /// Identifies a stored sketch.
+    pub(super) fn identity(&self) -> Option<(&Range<usize>, u64)> {
+        if let FooterSketch::Stored { place, checksum, .. } = self { Some((place, *checksum)) } else { None }
+    }
+
     /// `None` if its bytes in the footer are damaged.
     pub(super) fn read(&self, footer: &[u8]) -> Option<Sketch> {
         match self {

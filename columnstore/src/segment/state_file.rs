@@ -162,7 +162,7 @@ impl StateFile {
     /// Whether no read has failed, and the mapping has not changed since it was verified.
     pub(super) fn is_intact(&self) -> bool {
         let Some(groups) = self.state.as_ref().ok().and_then(|state| state.groups.as_ref()) else { return true };
-        let is_unchanged = |opened: &Opened| !(0..opened.footers.len()).any(|at| opened.is_changed(at));
+        let is_unchanged = |opened: &Opened| !(0..opened.columns()).any(|at| opened.is_changed(at));
         groups.begin_lookup() && !groups.stored.is_damaged() && groups.stored.current().is_some_and(is_unchanged)
     }
 }

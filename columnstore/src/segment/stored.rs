@@ -222,8 +222,8 @@ impl StoredSegment {
         if opened.rows != self.rows as u64 {
             return Err(corrupt(&self.path, &format!("it has {} rows instead of {}", opened.rows, self.rows)));
         }
-        if opened.footers.len() != self.columns {
-            return Err(corrupt(&self.path, &format!("it has {} columns instead of {}", opened.footers.len(), self.columns)));
+        if opened.columns() != self.columns {
+            return Err(corrupt(&self.path, &format!("it has {} columns instead of {}", opened.columns(), self.columns)));
         }
         Ok(opened)
     }

@@ -41,7 +41,8 @@ struct Totals {
 
 impl Totals {
     fn add(&mut self, segment: &Segment, ordinal: usize) -> Result<()> {
-        let StoredColumn { zone, raw_bytes, distinct, .. } = segment.stored_column(ordinal)?;
+        let footer = segment.pin_footer(ordinal, &[])?;
+        let StoredColumn { zone, raw_bytes, distinct, .. } = footer.stored();
         let values = zone.rows.saturating_sub(zone.nulls);
         match (&zone.min, &zone.max) {
             _ if values == 0 => {}
@@ -80,8 +81,14 @@ impl Table {
     #[doc(hidden)]
     #[must_use]
     pub fn column_bounds(&self, ordinal: usize) -> ColumnBounds {
-        let combine = || self.combine_zones(ordinal).unwrap_or_default();
-        self.lazy_column(ordinal).map_or_else(ColumnBounds::default, |column| **column.bounds.get_or_init(|| Box::new(combine())))
+        let Some(column) = self.lazy_column(ordinal) else { return ColumnBounds::default() };
+        if let Some(known) = column.bounds.get() {
+            return **known;
+        }
+        match self.combine_zones(ordinal) {
+            Err(error) if error.is_retryable() => ColumnBounds::default(),
+            combined => **column.bounds.get_or_init(|| Box::new(combined.unwrap_or_default())),
+        }
     }
 
     fn combine_zones(&self, ordinal: usize) -> Result<ColumnBounds> {

@@ -13,11 +13,12 @@ use arrow::row::{RowConverter, SortField};
 use stoa_error::internal::{Place, Problem};
 
 use super::address::RowLocation;
+use super::sorted_keys::SortedKeys;
 use super::{Partition, Stored};
 use crate::definition::{TableDef, UniqueKey};
 use crate::index::key_index::{has_key, spread};
 use crate::index::pages::Damaged;
-use crate::index::segment_index::{IndexKind, SegmentIndex, as_integers};
+use crate::index::segment_index::{IndexKind, SegmentIndex};
 use crate::index::summary::summarize;
 use crate::index::zone::Verdict;
 use crate::predicate::Predicate;
@@ -36,8 +37,8 @@ pub(crate) struct SoughtKeys {
     ranges: OnceCell<Vec<Predicate>>,
     /// The [`spread`] hash and the row of each key without a NULL, ascending.
     by_hash: OnceCell<Vec<(u64, u32)>>,
-    /// The same with the leading value, for sparse indexes.
-    by_value: OnceCell<Vec<(i64, u32)>>,
+    /// The keys in their own order, for segments that are sorted by them.
+    by_value: OnceCell<Option<SortedKeys>>,
 }
 
 impl SoughtKeys {
@@ -53,17 +54,14 @@ impl SoughtKeys {
         SoughtKeys { hashes: shard_hashes(&columns), values, columns, ranges, by_hash, by_value }
     }
 
-    /// Pairs a value of each key that has no NULL with its row, ascending.
-    fn sorted<T: Ord>(&self, values: impl Iterator<Item = Option<T>>) -> Vec<(T, u32)> {
-        let complete = self.columns.iter().all(|column| column.null_count() == 0);
-        let rows = values.zip(0u32..).filter(|(_, row)| complete || has_key(&self.columns, *row as usize));
-        let mut pairs: Vec<(T, u32)> = rows.filter_map(|(value, row)| Some((value?, row))).collect();
-        pairs.sort_unstable();
-        pairs
-    }
-
     fn by_hash(&self) -> &[(u64, u32)] {
-        self.by_hash.get_or_init(|| self.sorted(self.hashes.iter().map(|hash| Some(spread(*hash)))))
+        self.by_hash.get_or_init(|| {
+            let complete = self.columns.iter().all(|column| column.null_count() == 0);
+            let pairs = self.hashes.iter().map(|hash| spread(*hash)).zip(0u32..);
+            let mut pairs = Vec::from_iter(pairs.filter(|(_, row)| complete || has_key(&self.columns, *row as usize)));
+            pairs.sort_unstable();
+            pairs
+        })
     }
 
     fn converter(&self) -> Result<RowConverter> {
@@ -150,41 +148,22 @@ impl SoughtKeys {
         if !self.may_be_in(def, key, segment)? {
             return Ok(vec![]);
         }
-        let (candidates, exact) = segment.with_index(IndexKind::Equality, &key.columns, |index| match index {
-            SegmentIndex::Hash(index) => Ok((Ok(index.probe(self.by_hash(), usize::MAX)?), false)),
-            SegmentIndex::Sparse(firsts) => Ok((self.search_sorted(segment, key.columns[0], firsts), key.columns.len() == 1)),
+        let in_sorted = segment.sorted_key_index(&key.columns).and_then(|mut index| {
+            self.by_value.get_or_init(|| SortedKeys::of(&self.columns)).as_ref()?.find(segment, &key.columns, &mut index)
+        });
+        if let Some(mut found) = in_sorted {
+            found.retain(|(_, row)| !stored.is_deleted(*row));
+            return Ok(found);
+        }
+        let mut candidates = segment.with_index(IndexKind::Equality, &key.columns, |index| match index {
+            SegmentIndex::Hash(index) => index.probe(self.by_hash(), usize::MAX),
             SegmentIndex::Ordered(_) => Err(Damaged),
         })?;
-        let mut candidates = candidates?;
         candidates.retain(|(_, row)| !stored.is_deleted(*row));
-        if !exact {
-            self.retain_equal(&mut candidates, &|rows| {
-                Ok(def.comparison_keys(&key.columns, read_rows(segment, &key.columns, rows)?))
-            })?;
-        }
+        self.retain_equal(&mut candidates, &|rows| {
+            Ok(def.comparison_keys(&key.columns, read_rows(segment, &key.columns, rows)?))
+        })?;
         Ok(candidates)
-    }
-
-    /// Pairs of a sought row and a row with the same leading value, in a sorted column whose blocks begin with `firsts`.
-    fn search_sorted(&self, segment: &Segment, column: u32, firsts: &[i64]) -> Result<Vec<(u32, u32)>> {
-        segment.file().begin_lookup();
-        let all = self.by_value.get_or_init(|| self.sorted(as_integers(&self.columns[0]).iter().flatten()));
-        let (mut sought, mut block, mut found) = (&all[..], 0, Vec::new());
-        while block < firsts.len() {
-            sought = &sought[sought.partition_point(|(value, _)| *value < firsts[block])..];
-            let Some((least, _)) = sought.first() else { break };
-            // Equal values may begin in the block before the one that starts with them.
-            block += firsts[block + 1..].partition_point(|first| first < least);
-            let first = block * BLOCK_ROWS;
-            let values = as_integers(&segment.values(column as usize, first, BLOCK_ROWS.min(segment.rows() - first), None)?);
-            let values = values.as_ref().map_or(&[][..], |values| &values.values()[..]);
-            for (value, number) in sought.iter().take_while(|(value, _)| Some(value) <= values.last()) {
-                let equal = (values.partition_point(|other| other < value)..values.len()).take_while(|at| values[*at] == *value);
-                found.extend(equal.map(|at| (*number, (first + at) as u32)));
-            }
-            block += 1;
-        }
-        Ok(found)
     }
 
     /// Whether the segment's zone maps let any of the keys be in it.

@@ -137,13 +137,14 @@ impl StorageListing {
                     StorageDetail::Segments => self.push(of_segment(table, &name, stored, place())?)?,
                     StorageDetail::Columns => {
                         for (sum, at) in sums.iter_mut().zip(&columns) {
-                            sum.add(stored, &stored.segment.stored_column(*at)?);
+                            sum.add(stored, &stored.segment.pin_footer(*at, &[])?.stored());
                             sum.index_bytes += stored.segment.index_file_bytes(*at);
                         }
                     }
                     StorageDetail::ColumnSegments => {
                         for at in &columns {
-                            let column = stored.segment.stored_column(*at)?;
+                            let footer = stored.segment.pin_footer(*at, &[])?;
+                            let column = footer.stored();
                             let bounds = bounds(&column, &table.def.columns[*at].ty);
                             let distinct = Some(column.distinct);
                             let mut line = Line { segment: place(), distinct, bounds, ..of_column(*at) };
@@ -235,7 +236,7 @@ fn file_name(stored: &Stored) -> String {
 fn of_segment(table: &Table, name: &Arc<str>, stored: &Stored, segment: Option<(u32, u64, String)>) -> Result<Line> {
     let sorted_by = table.def.sort_key.first().map(|key| *key as usize);
     let sort_bounds = match sorted_by {
-        Some(at) => bounds(&stored.segment.stored_column(at)?, &table.def.columns[at].ty),
+        Some(at) => bounds(&stored.segment.pin_footer(at, &[])?.stored(), &table.def.columns[at].ty),
         None => [None, None],
     };
     Ok(Line {

@@ -10,6 +10,7 @@ use stoa_kernels::hash::combine;
 use stoa_kernels::mask;
 
 use super::{Scanned, Table};
+use crate::disk::waiting::without_waiting;
 use crate::{BLOCK_ROWS, Column, Datum, FilterCounters, Predicate, PreparedFilter, Result, Segment, Verdict};
 
 /// A lookup declines rather than read more blocks.
@@ -24,7 +25,7 @@ pub struct Wanted<'a> {
     pub columns: &'a [usize],
     /// The lookup stops after this many rows.
     pub rows: usize,
-    /// Whether to wait for columns that are not [ready](Segment::is_ready).
+    /// Whether to wait for data that no earlier read has loaded.
     pub patient: bool,
 }
 
@@ -79,6 +80,21 @@ impl Table {
     /// # Errors
     /// As [`Segment::column`].
     pub fn look_up(&self, wanted: Wanted<'_>) -> Result<LookupOutcome<'_>> {
+        if wanted.patient {
+            return self.find_rows(wanted);
+        }
+        let loaded = || {
+            let outcome = self.find_rows(wanted)?;
+            if let LookupOutcome::Found(found) = &outcome {
+                // The caller decodes the rows later, and must not wait then either.
+                found.iter().try_for_each(|rows| rows.columns().map(drop))?;
+            }
+            Ok(outcome)
+        };
+        without_waiting(loaded).unwrap_or(Ok(LookupOutcome::Declined))
+    }
+
+    fn find_rows(&self, wanted: Wanted<'_>) -> Result<LookupOutcome<'_>> {
         let keys = self.def.index_keys().filter_map(|(_, key)| Some((key, self.key_hash(key, wanted.predicates)?))).collect();
         self.note_scan(&|key| self.key_hash(key, wanted.predicates).map(|hash| vec![hash]));
         let mut lookup = Lookup { wanted, keys, blocks: 0, found: vec![] };
@@ -99,14 +115,8 @@ impl Table {
             return None;
         }
         let hash = |column: u32| {
-            predicates.iter().find_map(|(at, predicate)| match predicate {
-                Predicate::Range { low: Some((low, true)), high: Some((high, true)) }
-                    if *at == column as usize && low == high =>
-                {
-                    self.def.key_hash(*at, low)
-                }
-                _ => None,
-            })
+            let mut own = predicates.iter().filter(|(at, _)| *at == column as usize);
+            own.find_map(|(at, predicate)| self.def.key_hash(*at, predicate.point()?))
         };
         let (first, others) = key.split_first()?;
         others.iter().try_fold(hash(*first)?, |before, column| Some(combine(before, hash(*column)?)))
@@ -126,8 +136,7 @@ struct Lookup<'t, 'a> {
 impl Lookup<'_, '_> {
     /// Adds the matches in a segment. Returns false to decline.
     fn search(&mut self, Scanned { segment, deleted, .. }: &Scanned) -> Result<bool> {
-        let Wanted { predicates, columns, patient, .. } = self.wanted;
-        let may_read = |ordinal: usize| patient || segment.is_ready(ordinal);
+        let Wanted { predicates, columns, .. } = self.wanted;
         if !segment.begin_lookup() {
             return Ok(false);
         }
@@ -135,9 +144,6 @@ impl Lookup<'_, '_> {
         for (ordinal, predicate) in predicates {
             if segment.verdict(*ordinal, predicate)? == Verdict::None {
                 return Ok(true);
-            }
-            if !may_read(*ordinal) {
-                return Ok(false);
             }
             let column = segment.pin(*ordinal)?;
             let filter = column.prepare(predicate);
@@ -153,9 +159,6 @@ impl Lookup<'_, '_> {
             selection.truncate(self.wanted.rows);
             if selection.is_empty() {
                 continue;
-            }
-            if !columns.iter().copied().all(may_read) {
-                return Ok(false);
             }
             self.wanted.rows -= selection.len();
             self.found.push(FoundRows {

@@ -12,6 +12,7 @@ pub(crate) mod materialized;
 pub(crate) mod memory;
 pub(crate) mod reads;
 pub(crate) mod row_set;
+mod sorted_keys;
 pub(crate) mod statistics;
 
 use std::sync::{Arc, OnceLock};

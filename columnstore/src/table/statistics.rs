@@ -108,7 +108,8 @@ struct Merged {
 
 impl Merged {
     fn of(segment: &Segment, ordinal: usize) -> Result<Merged> {
-        let (zone, (raw_bytes, encoded_bytes)) = (segment.zone(ordinal)?, segment.sizes(ordinal)?);
+        let footer = segment.pin_footer(ordinal, &[])?;
+        let (zone, (raw_bytes, encoded_bytes)) = (footer.zone(), segment.sizes(ordinal)?);
         let (has_values, (sketch, frequent)) = (!zone.is_all_null(), segment.value_counts(ordinal)?);
         Ok(Merged {
             min: zone.min.clone(),

@@ -3,12 +3,13 @@
 use std::fs::{self, File};
 use std::io::{Seek, SeekFrom, Write};
 use std::path::Path;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 
 use arrow::array::{ArrayRef, Float64Array, RecordBatch};
 use arrow::datatypes::DataType;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
+use stoa_columnstore::internal::{ColumnCache, QueryMemory, without_waiting};
 use stoa_columnstore::{Database, Error, FileFingerprint, Integrity, Options, Reads, RepairSource, TableDef};
 use stoa_error::Failure;
 
@@ -16,6 +17,9 @@ use crate::tables::{column, options};
 
 const ROWS: usize = 50_000;
 const MIDDLE: usize = ROWS / 2;
+
+/// Taken by the tests that empty the cache of the process, or depend on its contents.
+static CACHE: Mutex<()> = Mutex::new(());
 
 /// A table `t` of one segment with plain doubles.
 fn create(folder: &Path, integrity: Integrity) -> (Arc<Database>, ArrayRef) {
@@ -65,7 +69,7 @@ fn zone_maps_open_without_the_data() {
 
 #[test]
 fn a_change_fails_a_scan_only_if_the_page_was_used() {
-    let folder = tempfile::tempdir().unwrap();
+    let (_cache, folder) = (CACHE.lock(), tempfile::tempdir().unwrap());
     let (database, _) = create(folder.path(), Integrity::default());
     let table = database.table("t").unwrap();
     let segment = table.segments().next().unwrap();
@@ -76,6 +80,64 @@ fn a_change_fails_a_scan_only_if_the_page_was_used() {
         overwrite(segment.path(), changed);
         assert_eq!(reads.finish().is_ok(), is_intact);
     }
+}
+
+fn empty_the_cache() {
+    struct Idle;
+    impl QueryMemory for Idle {
+        fn held_bytes(&self) -> usize {
+            0
+        }
+    }
+    let node = Arc::new(Idle);
+    ColumnCache::attach(0, Arc::<Idle>::downgrade(&node));
+}
+
+#[test]
+fn a_change_fails_a_scan_after_its_page_state_was_evicted() {
+    for is_reopened in [false, true] {
+        let (_cache, folder) = (CACHE.lock(), tempfile::tempdir().unwrap());
+        let (database, _) = create(folder.path(), Integrity::default());
+        let (table, reads) = (database.table("t").unwrap(), Reads::default());
+        let segment = table.segments().next().unwrap();
+        reads.add_scan(&table);
+        segment.value(0, MIDDLE).unwrap();
+        empty_the_cache();
+        assert!(without_waiting(|| segment.encoding(0)).is_none(), "the footer is evicted");
+        if is_reopened {
+            segment.value(0, 0).unwrap();
+        }
+        overwrite(segment.path(), MIDDLE);
+        assert!(reads.finish().is_err());
+    }
+}
+
+#[test]
+fn a_footer_that_changes_after_its_eviction_is_not_believed() {
+    let (_cache, folder) = (CACHE.lock(), tempfile::tempdir().unwrap());
+    let (database, _) = create(folder.path(), Integrity::default());
+    let table = database.table("t").unwrap();
+    let segment = table.segments().next().unwrap();
+    let Some(stoa_columnstore::Datum::Float(max)) = segment.pin_footer(0, &[]).unwrap().zone().max else { panic!("no bound") };
+    empty_the_cache();
+    let at = fs::read(segment.path()).unwrap().windows(8).rposition(|bytes| bytes == max.to_le_bytes()).unwrap();
+    overwrite(segment.path(), (at - 128) / 8);
+    assert!(matches!(segment.pin_footer(0, &[]), Err(Error::Corrupt { .. })));
+}
+
+#[test]
+fn a_thread_that_must_not_wait_reads_only_loaded_pages() {
+    let (_cache, folder) = (CACHE.lock(), tempfile::tempdir().unwrap());
+    let (database, _) = create(folder.path(), Integrity::default());
+    let table = database.table("t").unwrap();
+    let segment = table.segments().next().unwrap();
+    for row in [0, MIDDLE, ROWS - 1] {
+        assert!(without_waiting(|| segment.value(0, row)).is_none() && !segment.is_ready(0));
+        let value = segment.value(0, row).unwrap();
+        assert_eq!(without_waiting(|| segment.value(0, row).unwrap()), Some(value));
+    }
+    segment.column(0).unwrap();
+    assert!(segment.is_ready(0));
 }
 
 #[derive(Default)]

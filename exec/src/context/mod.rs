@@ -204,7 +204,7 @@ impl MemoryBudget {
             && used % STEP < bytes
             && ColumnCache::bytes() > ColumnCache::capacity_beside(*limit, used)
         {
-            ColumnCache::trim();
+            ColumnCache::make_room(bytes.max(STEP));
         }
     }
 

@@ -311,10 +311,7 @@ pub(crate) fn intersect(a: &Predicate, b: &Predicate) -> Option<Predicate> {
 fn unite(a: Predicate, b: Predicate) -> Option<Predicate> {
     let list = |p: Predicate| match p {
         Predicate::In(values) => Some(values),
-        Predicate::Range { low: Some((low, true)), high: Some((high, true)) } if low == high => {
-            Some(if is_zero(&low) { ZEROS.to_vec() } else { vec![low] })
-        }
-        _ => None,
+        other => other.point().map(|value| if is_zero(value) { ZEROS.to_vec() } else { vec![value.clone()] }),
     };
     let mut values = list(a)?;
     values.extend(list(b)?);

@@ -240,8 +240,11 @@ impl PreparedBound {
             }
         };
         let nulls = (bound.nulls && column.zone().nulls > 0).then(|| column.prepare(&Predicate::IsNull));
-        let only_zones = collation.is_some()
-            || matches!(column.encoded().encoding(), Encoding::Fsst | Encoding::Lz4 | Encoding::Zstd | Encoding::Shredded);
+        let only_zones = match column.encoded().encoding() {
+            // The filter mostly decides by the first characters, which costs far less than a collation key.
+            Encoding::Fsst | Encoding::Lz4 | Encoding::Zstd => collation.is_none(),
+            encoding => encoding == Encoding::Shredded,
+        };
         Ok(PreparedBound { bound, any: values.into_iter().chain(nulls).collect(), only_zones })
     }
 

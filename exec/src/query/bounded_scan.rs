@@ -55,7 +55,7 @@ impl<'a> BoundedScan<'a> {
 
     /// About how many bytes the selected rows of the current morsel take.
     fn selected_bytes(&self, state: &ScanState) -> Result<usize> {
-        self.source.selected_bytes(state, self.budget.effort()).ok_or_else(declined)
+        self.source.selected_bytes(state).ok_or_else(declined)
     }
 
     /// Some columns of its only row, if a single morsel has that.

@@ -11,6 +11,7 @@ use std::time::Instant;
 
 use arrow::array::{Array, RecordBatch};
 use arrow::datatypes::SchemaRef;
+use stoa_columnstore::internal::without_waiting;
 use stoa_columnstore::{Datum, Reads};
 use stoa_plan::internal::EncodedPlan;
 use stoa_plan::{Literal, Node, ParameterId, Query, ROW_ADDRESS, stack};
@@ -286,7 +287,7 @@ impl<'p> PreparedQuery<'p> {
             exec.parameters.extend(values.iter().cloned());
             run(&mut exec)
         };
-        guarded(run).ok()
+        if mode.may_wait() { guarded(run).ok() } else { without_waiting(|| guarded(run))?.ok() }
     }
 
     fn answer(&self, exec: &mut Executor<'_>) -> Result<Answer<'_>> {

@@ -32,7 +32,7 @@ const PAIR_VECTORS: usize = 16;
 /// Who makes an attempt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mode {
-    /// A thread that serves other connections too. It uses only columns that are already verified.
+    /// A thread that serves other connections too. It uses only pages that are already loaded.
     NoWait,
     /// A thread that may wait for the disk.
     Lookup,
@@ -80,7 +80,7 @@ impl InlineBudget {
 
     /// What the next scan may do to find its rows.
     pub(super) fn effort(&self) -> Effort {
-        Effort { rows: self.filtered.left().min(SMALL_SOURCE), may_wait: self.mode.may_wait() }
+        Effort { rows: self.filtered.left().min(SMALL_SOURCE) }
     }
 }
 

@@ -99,7 +99,7 @@ fn sorted_keys_are_enforced_without_a_hash_table() {
         ok(&session, &format!("{}; OPTIMIZE TABLE {table} FULL; DELETE FROM {table} WHERE b % 100 = 0", insert(2)));
         assert_eq!(ok(&session, &format!("{}; {}; SELECT count(*) FROM {table}", insert(5001), insert(1))), ["24000"]);
     }
-    wait_until("the indexes are written", || contents(folder.path()).len() == 8);
+    wait_until("the indexes are written", || contents(folder.path()).len() == 4);
     assert!(contents(folder.path()).concat().len() < 24_000 / 3, "neither a hash table nor a permutation is stored");
 }
 

@@ -109,16 +109,7 @@ impl ZoneFilter {
 
     /// The values of the column that pass, if the predicate lists them.
     pub fn keys(&self) -> Option<Vec<Literal>> {
-        let keys = match &self.predicate {
-            _ if self.casts.is_some() => return None,
-            Predicate::In(keys) => keys,
-            Predicate::Range { low: Some((low, true)), high: Some(high) } => match (low, high) {
-                (_, (high, true)) if low == high => std::slice::from_ref(low),
-                (Datum::Int(first), (Datum::Int(end), false)) if first.checked_add(1) == Some(*end) => std::slice::from_ref(low),
-                _ => return None,
-            },
-            _ => return None,
-        };
+        let keys = self.predicate.points().filter(|_| self.casts.is_none())?;
         keys.iter().map(|key| Some(Literal { ty: self.ty, value: value(key.clone(), &self.ty.to_arrow())? })).collect()
     }
 

@@ -62,8 +62,7 @@ impl ScanSource {
         let (mut bytes, mut blocks) = (0, 0);
         for (segment, summary) in self.visited() {
             blocks += segment.rows().div_ceil(BLOCK_ROWS);
-            bytes +=
-                read.iter().filter_map(|at| self.stored(segment, &summary, *at)).map(|(column, _)| column.bytes).sum::<u64>();
+            bytes += read.iter().filter_map(|at| self.stored(segment, &summary, *at)).map(|(bytes, _)| bytes).sum::<u64>();
         }
         let share = counted.blocks.saturating_sub(counted.blocks_skipped) as f64 / blocks.max(1) as f64;
         (bytes as f64 * share.min(1.0)) as u64
@@ -95,13 +94,14 @@ impl ScanSource {
         all.filter(|(_, summary)| !summary.none)
     }
 
-    /// The stored column or child that a column is read from, and its encoding or access method.
-    fn stored<'a>(&self, segment: &'a Segment, summary: &Summary, ordinal: usize) -> Option<(StoredColumn<'a>, &'static str)> {
+    /// The size of the stored column or child that a column is read from, and its encoding or access method.
+    fn stored(&self, segment: &Segment, summary: &Summary, ordinal: usize) -> Option<(u64, &'static str)> {
         let (ordinal, child, method) = match summary.sources.iter().find(|(own, ..)| *own == ordinal) {
             Some((_, child, method)) => (self.paths.get(ordinal)?.ordinal, &child[..], *method),
             None => (ordinal, &[][..], None),
         };
-        segment.stored_child(ordinal, child).ok().map(|stored| (stored, method.unwrap_or(stored.encoding.name())))
+        let StoredColumn { bytes, encoding, .. } = segment.pin_footer(ordinal, child).ok()?.stored();
+        Some((bytes, method.unwrap_or(encoding.name())))
     }
 
     fn name(&self, ordinal: usize) -> Option<&str> {

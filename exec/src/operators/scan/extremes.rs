@@ -85,7 +85,8 @@ impl ScanSource {
                 extremes.push(both);
                 continue;
             }
-            let zone = source.scanned.segment.stored_child(ordinal, &child)?.zone;
+            let footer = source.scanned.segment.pin_footer(ordinal, &child)?;
+            let zone = footer.zone();
             let known = |datum: &Option<Datum>| match datum {
                 // NaNs and two zeros have an order of their own.
                 _ if matches!(ty, DataType::Float32 | DataType::Float64) => None,

@@ -60,16 +60,13 @@ pub(super) struct Conjunction(Vec<Arc<Term>>);
 
 impl Conjunction {
     fn add(&mut self, column: &ScanColumn, collation: Option<Collation>, predicate: Predicate) {
-        let values = match &predicate {
-            Predicate::In(values) => Some(&values[..]),
-            Predicate::Range { low: Some((low, true)), high: Some(high) } if is_point(low, high) => {
-                Some(std::slice::from_ref(low))
-            }
-            Predicate::Range { .. } | Predicate::IsNull | Predicate::IsNotNull => None,
-            Predicate::NotEqual(_) | Predicate::KeySet(_) | Predicate::Function(_) => return,
-        };
+        if matches!(predicate, Predicate::NotEqual(_) | Predicate::KeySet(_) | Predicate::Function(_)) {
+            return;
+        }
         // NaNs are equal whatever their bits are.
-        let values = values.filter(|values| !values.iter().any(|value| matches!(value, Datum::Float(value) if value.is_nan())));
+        let values = predicate
+            .points()
+            .filter(|values| !values.iter().any(|value| matches!(value, Datum::Float(value) if value.is_nan())));
         let ty = column.field.ty.to_arrow();
         let hashes = values.map(|values| distinct(values.iter().map(|value| value_hash(&ty, value)).collect()));
         let column = KeyColumn { ordinal: column.ordinal, collation, prefix: None };
@@ -125,13 +122,6 @@ pub(super) struct KeyBounds {
 
 fn may_combine(a: usize, b: usize) -> bool {
     a * b <= MOST_COMBINATIONS.max(a).max(b)
-}
-
-fn is_point(low: &Datum, high: &(Datum, bool)) -> bool {
-    match (low, high) {
-        (Datum::Int(low), (Datum::Int(high), false)) => low.checked_add(1) == Some(*high),
-        (low, (high, _)) => low == high,
-    }
 }
 
 pub(super) fn distinct<T: Ord>(mut values: Vec<T>) -> Vec<T> {

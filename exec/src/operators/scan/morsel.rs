@@ -12,7 +12,7 @@ use stoa_columnstore::{BLOCK_ROWS, FilterCounters, Segment};
 use stoa_kernels::mask;
 
 use super::order::Measured;
-use super::piece::Piece;
+use super::piece::{Piece, Pins};
 use super::predicates::Prepared;
 use super::top::Read;
 use super::{Morsel, Residual, ScanSource};
@@ -34,6 +34,8 @@ pub(crate) struct ScanState {
     pub(super) morsel: Option<Morsel>,
     /// The segment of a morsel that is not finished.
     pub(super) entered: Option<usize>,
+    /// Empty outside of such a morsel.
+    pub(super) pins: Pins,
     pub(super) mask: Vec<u64>,
     /// Instead of `morsel` and `mask`, a morsel with the rows of its segment that are yet to be read.
     pub(super) listed: Option<(Morsel, Vec<u32>)>,
@@ -62,6 +64,7 @@ impl ScanSource {
             measured: vec![Measured::default(); self.predicates.len() + self.paths.filter_count() + self.compounds.len()],
             morsel: None,
             entered: None,
+            pins: Vec::new(),
             mask: Vec::new(),
             listed: None,
             done: 0,
@@ -156,6 +159,7 @@ impl ScanSource {
             rows,
             selective: self.selective,
             passed: None,
+            pins: None,
             paths: &self.paths,
             segment_paths,
             decoded: RefCell::default(),
@@ -293,7 +297,7 @@ impl ScanSource {
         let rows = (end * BLOCK_ROWS).min(morsel.rows) - first * BLOCK_ROWS;
         let words = first * BLOCK_WORDS..first * BLOCK_WORDS + rows.div_ceil(64);
         let prepared = self.prepared(morsel.segment)?;
-        let piece = self.piece_of(Morsel { first_row, rows, ..morsel }, &prepared);
+        let piece = Piece { pins: Some(&state.pins), ..self.piece_of(Morsel { first_row, rows, ..morsel }, &prepared) };
         let residual = self.residual.as_ref().filter(|residual| residual.open(piece.segment_paths).next().is_some());
         let is_final = residual.is_none() && self.top.is_none();
         if is_final && (selected == rows || self.outputs.is_empty()) {

@@ -1,12 +1,12 @@
 //! Reads the columns of some blocks of a segment.
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, UInt64Array};
-use stoa_columnstore::Scanned;
 use stoa_columnstore::encoding::Selection;
 use stoa_columnstore::encoding::shredded::RowSpan;
+use stoa_columnstore::{Column, Scanned};
 use stoa_plan::ROW_ADDRESS;
 
 use super::paths::{Paths, SegmentPaths};
@@ -22,11 +22,16 @@ pub(super) struct Piece<'a> {
     pub selective: bool,
     /// The rows that passed the predicates, unless all did.
     pub passed: Option<&'a Selection>,
+    /// `None`: each read pins its column.
+    pub pins: Option<&'a Pins>,
     pub paths: &'a Paths,
     pub segment_paths: &'a SegmentPaths,
     /// Stored columns that several paths may need.
     pub decoded: RefCell<Vec<Decoded>>,
 }
+
+/// The columns that the batches of a morsel read, by ordinal. Workers that pinned them per batch would contend for their locks.
+pub(super) type Pins = Vec<OnceCell<Arc<Column>>>;
 
 pub(super) struct Decoded {
     ordinal: usize,
@@ -70,8 +75,12 @@ impl Piece<'_> {
         }
         let mut decoded = self.decoded.borrow_mut();
         let Some(known) = decoded.iter().find(|known| known.ordinal == ordinal) else {
-            let pinned = self.scanned.segment.pin(ordinal)?;
-            let column = pinned.encoded();
+            let own = OnceCell::new();
+            let pin = self.pins.and_then(|pins| pins.get(ordinal)).unwrap_or(&own);
+            let column = match pin.get() {
+                Some(column) => column.encoded(),
+                None => self.scanned.segment.pin(ordinal).map(|column| pin.get_or_init(|| column).encoded())?,
+            };
             let values = match self.passed.filter(|passed| selection.is_some_and(|rows| rows.len() == passed.rows().len())) {
                 Some(passed) => column.read_selected(self.first_row, self.rows, passed)?,
                 None => column.read(self.first_row, self.rows, selection)?,

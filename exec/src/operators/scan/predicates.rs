@@ -53,7 +53,7 @@ impl ScanPredicate {
     fn verdict(&self, segment: &Segment) -> stoa_columnstore::Result<Verdict> {
         match &self.collated {
             Some(collated) => collated.verdict(segment, self.ordinal),
-            None => segment.verdict(self.ordinal, &in_sql_order(&self.predicate, segment.zone(self.ordinal)?)),
+            None => segment.pin_footer(self.ordinal, &[]).map(|own| own.verdict(&in_sql_order(&self.predicate, own.zone()))),
         }
     }
 
@@ -185,7 +185,7 @@ impl Prepared {
         segment: &Segment,
         may_tabulate: bool,
     ) -> stoa_columnstore::Result<Prepared> {
-        let prepared = Prepared::new_if(predicates, indexes, paths, segment, None, &|_| true)?;
+        let prepared = Prepared::new_if(predicates, indexes, paths, segment, None, &|| true)?;
         let mut prepared = prepared.ok_or_else(|| stoa_columnstore::Error::Invalid("a scan declined to open a column".into()))?;
         prepared.open = prepared.open.into_iter().map(|(i, filter)| (i, filter.with_lookup_table(may_tabulate))).collect();
         for (i, (conjunct, compound)) in compounds.iter().enumerate() {
@@ -199,14 +199,14 @@ impl Prepared {
         Ok(prepared)
     }
 
-    /// The same without compound conditions; `None` if it needs a column that it may not open. No `deleted` row is a candidate.
+    /// The same without compound conditions; `None` if it needs a column and the file is not intact. No `deleted` row is a candidate.
     pub fn new_if(
         predicates: &[ScanPredicate],
         indexes: &IndexFilter,
         paths: &Paths,
         segment: &Segment,
         deleted: Option<&RoaringBitmap>,
-        may_open: &dyn Fn(usize) -> bool,
+        is_intact: &dyn Fn() -> bool,
     ) -> stoa_columnstore::Result<Option<Prepared>> {
         let nothing = |candidates| {
             Ok(Some(Prepared { none: true, open: vec![], compounds: vec![], candidates, paths: SegmentPaths::default() }))
@@ -216,15 +216,15 @@ impl Prepared {
         if !segment.is_in_memory() && !retain_undecided(&mut undecided, segment)? {
             return nothing(None);
         }
-        let mut candidates = indexes.candidates(segment, deleted, may_open);
+        let mut candidates = indexes.candidates(segment, deleted, is_intact);
         if let Some(Candidates { rows, .. }) = &mut candidates {
-            test_by_value(&mut undecided, rows, segment, may_open)?;
+            test_by_value(&mut undecided, rows, segment, is_intact)?;
             if rows.is_empty() {
                 return nothing(candidates);
             }
         }
         for (i, p) in undecided {
-            if !may_open(p.ordinal) {
+            if !is_intact() {
                 return Ok(None);
             }
             let filter = p.prepare(segment)?;
@@ -265,11 +265,11 @@ fn test_by_value(
     predicates: &mut Undecided<'_>,
     rows: &mut Vec<u32>,
     segment: &Segment,
-    may_open: &dyn Fn(usize) -> bool,
+    is_intact: &dyn Fn() -> bool,
 ) -> stoa_columnstore::Result<()> {
     let (few, mut at) = (if segment.is_in_memory() { 32 } else { 256 }, 0);
     while let Some((_, p)) = predicates.get(at).filter(|_| (1..=few).contains(&rows.len())) {
-        if (segment.is_in_memory() || may_open(p.ordinal)) && p.retain_passing(segment, rows)? {
+        if (segment.is_in_memory() || is_intact()) && p.retain_passing(segment, rows)? {
             predicates.remove(at);
         } else {
             at += 1;

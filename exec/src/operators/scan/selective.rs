@@ -24,13 +24,11 @@ const SHORT_RUN: usize = 64;
 pub(crate) struct Effort {
     /// As much work as filtering this many rows.
     pub rows: usize,
-    /// Whether it may use a column for the first time, which verifies all of its bytes.
-    pub may_wait: bool,
 }
 
 impl Effort {
     /// That of a scan on the workers.
-    pub const UNLIMITED: Effort = Effort { rows: usize::MAX, may_wait: true };
+    pub const UNLIMITED: Effort = Effort { rows: usize::MAX };
 }
 
 impl ScanSource {
@@ -41,12 +39,12 @@ impl ScanSource {
         let mut spend = |cost: usize| left.checked_sub(cost).map(|rest| left = rest).is_some();
         for (at, source) in self.segments.iter().enumerate() {
             let (segment, before) = (&*source.scanned.segment, self.morsels.len());
-            let is_ready = |ordinal| (effort.may_wait || segment.is_ready(ordinal)) && segment.begin_lookup();
+            let is_intact = || segment.begin_lookup();
             if !spend((PROBE_COST * self.indexes.keys()).min(segment.rows())) {
                 return Ok(false);
             }
             let deleted = source.scanned.deleted.as_deref();
-            let Some(prepared) = Prepared::new_if(&self.predicates, &self.indexes, &self.paths, segment, deleted, &is_ready)?
+            let Some(prepared) = Prepared::new_if(&self.predicates, &self.indexes, &self.paths, segment, deleted, &is_intact)?
             else {
                 return Ok(false);
             };
@@ -115,8 +113,8 @@ impl ScanSource {
         Ok(None)
     }
 
-    /// About how many bytes the selected rows of the current morsel take when decoded; `None` if they cannot be read with this effort.
-    pub fn selected_bytes(&self, state: &ScanState, effort: Effort) -> Option<usize> {
+    /// About how many bytes the selected rows of the current morsel take when decoded; `None` if their file is not intact.
+    pub fn selected_bytes(&self, state: &ScanState) -> Option<usize> {
         let listed = state.listed.as_ref().map(|(morsel, rows)| (*morsel, rows.len()));
         let selected = listed.or_else(|| Some((state.morsel?, stoa_kernels::mask::popcount(&state.mask))));
         let Some((morsel, rows @ 1..)) = selected else { return Some(0) };
@@ -127,9 +125,7 @@ impl ScanSource {
                 return Some(size_of::<u64>() * rows);
             }
             let ordinal = self.paths.get(*ordinal).map_or(*ordinal, |path| path.ordinal);
-            if effort.may_wait
-                && let Some(width) = self.table.def.columns[ordinal].ty.primitive_width()
-            {
+            if let Some(width) = self.table.def.columns[ordinal].ty.primitive_width() {
                 return Some(width * rows);
             }
             if let Some(values) = segment.unencoded(ordinal) {
@@ -137,8 +133,7 @@ impl ScanSource {
                 let bytes = if segment.rows() <= SHORT_RUN { own_bytes(values) } else { values.get_buffer_memory_size() };
                 return Some(bytes / segment.rows() * rows);
             }
-            let column = (effort.may_wait || segment.is_ready(ordinal)).then(|| segment.stored_column(ordinal))?;
-            Some(column.ok()?.raw_bytes as usize / segment.rows() * rows)
+            Some(segment.pin_footer(ordinal, &[]).ok()?.stored().raw_bytes as usize / segment.rows() * rows)
         };
         read.map(bytes).sum()
     }

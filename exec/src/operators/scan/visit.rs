@@ -1,10 +1,11 @@
 //! The state of a scan in one segment. It is released after the segment's last morsel, so that memory does not grow with the table.
 
 use std::borrow::Cow;
+use std::cell::OnceCell;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, OnceLock};
 
-use parking_lot::{MappedRwLockReadGuard, RwLock, RwLockReadGuard};
+use parking_lot::{MappedRwLockReadGuard, Mutex, RwLock, RwLockReadGuard};
 use stoa_columnstore::internal::Hold;
 
 use super::predicates::Prepared;
@@ -20,7 +21,8 @@ pub(super) struct Visit {
 
 #[derive(Default)]
 struct Active {
-    prepared: OnceLock<std::result::Result<Prepared, Arc<stoa_columnstore::Error>>>,
+    prepared: OnceLock<Prepared>,
+    preparing: Mutex<()>,
     hold: OnceLock<Hold>,
 }
 
@@ -39,17 +41,21 @@ pub(super) struct Summary {
 }
 
 impl Visit {
-    /// The filters in the terms of the segment. One caller prepares them.
+    /// The filters in the terms of the segment. One caller prepares them. A failure is not remembered, so each caller gets the
+    /// error as storage has classified it.
     pub fn get_or_init(
         &self,
         prepare: impl FnOnce() -> stoa_columnstore::Result<Prepared>,
     ) -> Result<MappedRwLockReadGuard<'_, Prepared>> {
-        let init = || prepare().map_err(Arc::new);
-        let prepared = RwLockReadGuard::try_map(self.active.read(), |active| active.prepared.get_or_init(init).as_ref().ok());
-        prepared.map_err(|active| match active.prepared.get() {
-            Some(Err(error)) => storage_error(error),
-            _ => Error::Internal("a segment was not prepared".into()),
-        })
+        let active = self.active.read();
+        if active.prepared.get().is_none() {
+            let _preparing = active.preparing.lock();
+            if active.prepared.get().is_none() {
+                let _ = active.prepared.set(prepare()?);
+            }
+        }
+        RwLockReadGuard::try_map(active, |active| active.prepared.get())
+            .map_err(|_| Error::Internal("a segment was not prepared".into()))
     }
 
     pub fn has_begun(&self) -> bool {
@@ -65,12 +71,14 @@ impl ScanSource {
             let source = &self.segments[segment];
             let _ = source.prepared.active.read().hold.get_or_init(|| source.scanned.segment.hold());
             state.entered = Some(segment);
+            state.pins.resize(self.table.def.columns.len(), OnceCell::new());
         }
     }
 
     /// Finishes the worker's morsel.
     pub(super) fn leave(&self, state: &mut ScanState) {
         let Some(segment) = state.entered.take() else { return };
+        state.pins.clear();
         let unfinished = self.unfinished.get_or_init(|| {
             let mut counts = vec![0; self.segments.len()];
             self.morsels.iter().for_each(|morsel| counts[morsel.segment] += 1);
@@ -85,7 +93,7 @@ impl ScanSource {
     pub(super) fn release(&self, segment: usize) {
         let visit = &self.segments[segment].prepared;
         let Some(active) = visit.active.try_write().map(|mut active| std::mem::take(&mut *active)) else { return };
-        if let Some(Ok(prepared)) = active.prepared.get() {
+        if let Some(prepared) = active.prepared.get() {
             visit.summary.get_or_init(|| Box::new(self.summarize(prepared)));
         }
     }
@@ -93,7 +101,7 @@ impl ScanSource {
     /// `None` if the scan has not reached the segment.
     pub(super) fn summary<'a>(&self, source: &'a SegmentSource) -> Option<Cow<'a, Summary>> {
         match source.prepared.active.read().prepared.get() {
-            Some(Ok(prepared)) => Some(Cow::Owned(self.summarize(prepared))),
+            Some(prepared) => Some(Cow::Owned(self.summarize(prepared))),
             _ => source.prepared.summary.get().map(|summary| Cow::Borrowed(&**summary)),
         }
     }
@@ -107,13 +115,5 @@ impl ScanSource {
             path_notes: prepared.paths.describe(&self.paths).collect(),
             sources: prepared.paths.sources(&self.paths).collect(),
         }
-    }
-}
-
-fn storage_error(error: &stoa_columnstore::Error) -> Error {
-    match error {
-        stoa_columnstore::Error::Invalid(what) => Error::Internal(what.clone()),
-        stoa_columnstore::Error::Function(cause, what) => Error::because(*cause, what.clone()),
-        other => Error::Storage(stoa_columnstore::Error::Invalid(other.to_string())),
     }
 }

@@ -83,10 +83,10 @@ impl<'a> Merge<'a> {
     }
 
     /// Adds a segment.
-    pub fn add(&mut self, segment: usize, scanned: &'a Scanned, may_open: &dyn Fn(usize) -> bool) -> Option<()> {
+    pub fn add(&mut self, segment: usize, scanned: &'a Scanned) -> Option<()> {
         let searches: usize = self.run_keys.iter().map(KeyRanges::count).sum();
         self.steps = self.steps.checked_sub(searches * ROWS_PER_SEARCH * DELETED_PER_ROW)?;
-        let mut reader = IndexReader::open(&scanned.segment, self.order.key, self.order.columns(), may_open)?;
+        let mut reader = IndexReader::open(&scanned.segment, self.order.key, self.order.columns())?;
         let first = self.runs.len();
         for keys in &self.run_keys {
             self.runs.push(Run { input: self.inputs.len(), positions: reader.positions(keys, usize::MAX)?.into(), ties: 0..0 });

@@ -138,14 +138,14 @@ impl IndexFilter {
         &self,
         segment: &Segment,
         deleted: Option<&RoaringBitmap>,
-        may_open: &dyn Fn(usize) -> bool,
+        is_intact: &dyn Fn() -> bool,
     ) -> Option<Candidates> {
         let few = if segment.is_in_memory() { FEW } else { FEW_STORED };
         let (mut best, mut most) = (None, (segment.rows() / ROWS_PER_PROBE).max(few));
         for (path, probes) in self.paths.iter().enumerate() {
             let found = probes.iter().try_fold(vec![], |before: Vec<u32>, probe| {
                 let left = most.checked_sub(before.len()).filter(|left| probe.keys() <= *left)?;
-                let rows = self.rows(probe, segment, deleted, left, may_open)?;
+                let rows = self.rows(probe, segment, deleted, left, is_intact)?;
                 Some(if before.is_empty() { rows } else { distinct([before, rows].concat()) })
             });
             let Some(rows) = found else { continue };
@@ -165,7 +165,7 @@ impl IndexFilter {
         segment: &Segment,
         deleted: Option<&RoaringBitmap>,
         mut most: usize,
-        may_open: &dyn Fn(usize) -> bool,
+        is_intact: &dyn Fn() -> bool,
     ) -> Option<Vec<u32>> {
         if let Some(hashes) = &probe.hashes {
             let rows = segment.live_candidates(probe.columns(), hashes, most, deleted);
@@ -174,7 +174,7 @@ impl IndexFilter {
                 return rows;
             }
         }
-        let mut reader = IndexReader::open(segment, &probe.key, probe.compared.len(), may_open)?;
+        let mut reader = is_intact().then(|| IndexReader::open(segment, &probe.key, probe.compared.len()))??;
         let mut rows_per_search = ROWS_PER_SEARCH;
         if reader.is_in_row_order() && probe.compared.len() == 1 {
             (most, rows_per_search) = (most.min(BLOCK_ROWS / 4), 2 * BLOCK_ROWS);

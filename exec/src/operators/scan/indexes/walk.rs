@@ -9,7 +9,7 @@ use std::sync::Arc;
 use roaring::RoaringBitmap;
 use stoa_columnstore::Segment;
 use stoa_columnstore::internal::ColumnCache;
-use stoa_plan::{ROW_ADDRESS, Scan};
+use stoa_plan::Scan;
 
 use super::first_rows::{FirstRows, IndexOrder};
 use super::merge::Merge;
@@ -123,7 +123,7 @@ impl Walk<'_> {
                 return None;
             }
             if segment.is_in_memory() || may_match(predicates, segment).ok()? {
-                merge.add(at, &source.scanned, &|ordinal| self.may_open(segment, ordinal))?;
+                self.is_intact(segment).then(|| merge.add(at, &source.scanned))??;
             }
         }
         let (mut passed, mut failed) = (0, 0);
@@ -140,8 +140,8 @@ impl Walk<'_> {
         Some(())
     }
 
-    fn may_open(&self, segment: &Segment, ordinal: usize) -> bool {
-        !self.source.selective || (self.effort.may_wait || segment.is_ready(ordinal)) && segment.begin_lookup()
+    fn is_intact(&self, segment: &Segment) -> bool {
+        !self.source.selective || segment.begin_lookup()
     }
 
     /// Whether an index on other columns finds all matching rows sooner than a walk finds the first ones. The largest segment decides.
@@ -152,10 +152,10 @@ impl Walk<'_> {
         };
         // With m matches among n rows, a walk takes n / m steps for each row that it finds.
         let most = (4 * self.wanted * self.rows).isqrt() * segment.rows() / self.rows.max(1);
-        let (bounded, may_open) = (&order.key[..order.bounds.columns], |ordinal| self.may_open(segment, ordinal));
+        let (bounded, is_intact) = (&order.key[..order.bounds.columns], || self.is_intact(segment));
         indexes.paths.iter().any(|path| {
             path.iter().flat_map(super::Probe::columns).any(|ordinal| !bounded.contains(ordinal))
-                && path.iter().all(|probe| indexes.rows(probe, segment, None, most, &may_open).is_some())
+                && path.iter().all(|probe| indexes.rows(probe, segment, None, most, &is_intact).is_some())
         })
     }
 
@@ -164,13 +164,12 @@ impl Walk<'_> {
         let Some(filters) = &self.filters else { return Some(selection) };
         let (scanned, paths) = (&self.source.segments[at].scanned, &self.source.paths);
         let segment = &*scanned.segment;
-        let is_at_hand = |ordinal: usize| ordinal == ROW_ADDRESS as usize || segment.unencoded(ordinal).is_some();
-        filters.columns.iter().all(|ordinal| is_at_hand(*ordinal) || self.may_open(segment, *ordinal)).then_some(())?;
+        self.is_intact(segment).then_some(())?;
         let Some(mut segment_paths) = SegmentPaths::new(paths, segment).ok()? else { return Some(vec![]) };
         segment_paths.decided.clear();
         let Morsel { first_row, rows, .. } = Morsel::around(at, *selection.first()?, *selection.last()?, segment.rows());
         let (segment_paths, decoded) = (&segment_paths, RefCell::default());
-        let piece = Piece { scanned, first_row, rows, selective: true, passed: None, paths, segment_paths, decoded };
+        let piece = Piece { scanned, first_row, rows, selective: true, passed: None, pins: None, paths, segment_paths, decoded };
         selection.iter_mut().for_each(|row| *row -= first_row as u32);
         self.source.evaluate_residual(&piece, filters, &mut selection, &mut ScanCounters::default()).ok()?;
         selection.iter_mut().for_each(|row| *row += first_row as u32);

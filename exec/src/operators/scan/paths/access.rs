@@ -72,14 +72,15 @@ impl SegmentPaths {
             let (child, predicate, is_exact) = match &column.kind {
                 Kind::Field(_) if let Some((child, _)) = column.child(segment)? => (child, filter.own.as_ref(), true),
                 Kind::Json(json) if let Some(path) = segment.shredded_path(ordinal, &json.keys)? => {
-                    let zone = segment.stored_child(ordinal, &[path.child])?.zone;
-                    (vec![path.child], filter.predicate(json, &path, zone), !path.has_untyped)
+                    let footer = segment.pin_footer(ordinal, &[path.child])?;
+                    (vec![path.child], filter.predicate(json, &path, footer.zone()), !path.has_untyped)
                 }
                 _ => continue,
             };
             let Some(predicate) = predicate else { continue };
-            let predicate = in_sql_order(predicate, segment.stored_child(ordinal, &child)?.zone).into_owned();
-            if is_exact && segment.child_verdict(ordinal, &child, &predicate)? == Verdict::None {
+            let footer = segment.pin_footer(ordinal, &child)?;
+            let predicate = in_sql_order(predicate, footer.zone()).into_owned();
+            if is_exact && footer.verdict(&predicate) == Verdict::None {
                 return Ok(None);
             }
             new.decided.extend(is_exact.then_some(filter.conjunct));
@@ -167,8 +168,8 @@ impl Access {
         let Some(path) = segment.shredded_path(column.ordinal, &json.keys)?.filter(|_| !json.of_json.is_empty()) else {
             return Ok(segment.pruned_documents(column.ordinal, &json.keys)?.map(Box::new).map_or(Access::Whole, Access::Pruned));
         };
-        let zone = segment.stored_child(column.ordinal, &[path.child])?.zone;
-        let is_lossless = json.typed(&path).is_some_and(|typed| typed.is_lossless(zone));
+        let footer = segment.pin_footer(column.ordinal, &[path.child])?;
+        let is_lossless = json.typed(&path).is_some_and(|typed| typed.is_lossless(footer.zone()));
         Ok(Access::Slot(Box::new(Slot {
             path,
             values: segment.json_slot(column.ordinal, &path)?,

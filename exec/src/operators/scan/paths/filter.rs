@@ -81,7 +81,7 @@ fn of_plain(function: Option<JsonFunction>, predicate: &Predicate, ty: JsonType)
         _ if !matches!(ty, JsonType::Integer | JsonType::Boolean) => None,
         (ExtractText, Predicate::In(values)) => Some(Predicate::In(values.iter().filter_map(parse).collect())),
         (ExtractText, Predicate::NotEqual(value)) => Some(parse(value).map_or(Predicate::IsNotNull, Predicate::NotEqual)),
-        (ExtractText, Predicate::Range { low: Some((low, true)), high: Some((high, true)) }) if low == high => {
+        (ExtractText, _) if let Some(low) = predicate.point() => {
             let point = |value: Datum| Predicate::Range { low: Some((value.clone(), true)), high: Some((value, true)) };
             Some(parse(low).map_or(Predicate::In(vec![]), point))
         }

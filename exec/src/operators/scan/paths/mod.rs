@@ -125,8 +125,8 @@ impl PathColumn {
                 let Some(path) = segment.shredded_path(self.ordinal, &json.keys)?.filter(|path| !path.has_untyped) else {
                     return Ok(None);
                 };
-                let zone = segment.stored_child(self.ordinal, &[path.child])?.zone;
-                let is_same = json.typed(&path).is_some_and(|typed| typed.keeps_values && typed.is_lossless(zone));
+                let footer = segment.pin_footer(self.ordinal, &[path.child])?;
+                let is_same = json.typed(&path).is_some_and(|typed| typed.keeps_values && typed.is_lossless(footer.zone()));
                 Ok(is_same.then(|| (vec![path.child], path.is_sparse)))
             }
         }
@@ -145,7 +145,8 @@ impl PathColumn {
                     (is_bounded, layout.without_nulls) = (false, false);
                     continue;
                 };
-                let zone = segment.stored_child(self.ordinal, &child)?.zone;
+                let footer = segment.pin_footer(self.ordinal, &child)?;
+                let zone = footer.zone();
                 layout.without_nulls &= zone.nulls == 0 && !is_sparse;
                 match (&zone.min, &zone.max) {
                     (Some(Datum::Int(min)), Some(Datum::Int(max))) => range = (range.0.min(*min), range.1.max(*max)),
@@ -159,7 +160,8 @@ impl PathColumn {
 
     fn has_few_strings(&self, segment: &Segment) -> Result<bool> {
         let Some((child, _)) = self.child(segment)? else { return Ok(false) };
-        let stored = segment.stored_child(self.ordinal, &child)?;
+        let footer = segment.pin_footer(self.ordinal, &child)?;
+        let stored = footer.stored();
         Ok(stored.encoding == Encoding::Dictionary && stored.distinct * super::STRING_REPEATS <= stored.zone.rows)
     }
 }
