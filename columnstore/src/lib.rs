@@ -56,6 +56,7 @@ pub mod internal {
     pub use crate::database::reserve_of;
     pub use crate::database::staging::{discard_received, uses_file};
     pub use crate::definition::alter::widen_column;
+    pub use crate::definition::carry_over::{carried_columns, carries_over, keeps_locks};
     pub use crate::definition::codec::{decode_proposed, encode_proposed};
     pub use crate::definition::conform::ColumnRules;
     pub use crate::definition::global_keys::{GlobalKey, global_keys, has_global_keys};

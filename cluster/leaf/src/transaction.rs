@@ -75,7 +75,8 @@ struct State {
 
 impl State {
     fn begin(database: &Arc<Database>, timestamp: u64) -> Result<State> {
-        let transaction = database.begin_unsettled(timestamp).map_err(refused)?;
+        let mut transaction = database.begin_unsettled(timestamp).map_err(refused)?;
+        transaction.follow_definitions();
         let savepoint = transaction.savepoint();
         Ok(State { transaction, savepoint, rows: 0, flush_rows: database.options().flush_rows })
     }
@@ -111,12 +112,15 @@ impl Part {
         self.with(|State { transaction, .. }| Ok(transaction.query_table(name))).unwrap_or(Ok(None))
     }
 
+    /// Definitions can change between two calls, so each checks the revision that it relies on.
     fn with<T>(&self, run: impl FnOnce(&mut State) -> Result<T>) -> Result<T> {
         let mut stage = self.stage.lock();
         if let Stage::Waits = *stage {
             *stage = Stage::Open(Box::new(State::begin(&self.database, 0)?));
         }
-        if let Stage::Open(state) = &mut *stage { run(state) } else { Err(over()) }
+        let Stage::Open(state) = &mut *stage else { return Err(over()) };
+        state.transaction.follow_definitions();
+        run(state)
     }
 
     fn buffered_bytes(&self) -> usize {

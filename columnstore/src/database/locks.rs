@@ -21,6 +21,7 @@ use super::head::Head;
 use super::lock_table::{LockId, LockTable, Target};
 use crate::catalog::Catalog;
 use crate::definition::TableDef;
+use crate::definition::carry_over::{carries_over, keeps_locks};
 use crate::log::Change;
 use crate::segment::Segment;
 use crate::table::Table;
@@ -199,13 +200,19 @@ impl Locks {
     }
 
     pub(super) fn note_definition(&self, table: &Table) {
-        self.definitions.lock().insert(table.id, Arc::clone(&table.def));
+        let is_first = self.table().owner(self.owner).used_in(table.id) == 0;
+        let mut definitions = self.definitions.lock();
+        // The locks that it holds stay those of the earlier definition.
+        if is_first || !definitions.contains_key(&table.id) {
+            definitions.insert(table.id, Arc::clone(&table.def));
+        }
     }
 
     /// DDL can change the ID of a table and the hashes of its rows, so that earlier locks no longer protect them.
     pub(super) fn check_definitions(&self, catalog: &Catalog) -> Result<()> {
         for (id, def) in &*self.definitions.lock() {
-            let is_altered = catalog.table_of(*id).is_none_or(|now| !now.def.is_compatible_with(def));
+            let protects = |now: &TableDef| now.is_compatible_with(def) || carries_over(now, def) && keeps_locks(now, def);
+            let is_altered = catalog.table_of(*id).is_none_or(|now| !protects(&now.def));
             if is_altered && self.table().owner(self.owner).used_in(*id) > 0 {
                 return Err(Error::Altered(def.name.clone()));
             }

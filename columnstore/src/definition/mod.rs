@@ -1,6 +1,7 @@
 //! Table definitions: columns, keys and constraints, their changes, and the checks of incoming rows against them.
 
 pub(crate) mod alter;
+pub(crate) mod carry_over;
 pub(crate) mod cast;
 pub(crate) mod codec;
 pub(crate) mod collation;

@@ -92,6 +92,8 @@ pub(super) struct ClusterTransaction {
     retains_snapshot: AtomicBool,
     /// By SQL name, the other databases in which it does.
     readers: BTreeMap<String, Participants>,
+    /// The version of the catalog whose definitions it has followed, and whether any has changed.
+    followed: (u64, bool),
     _ticket: Option<Ticket>,
 }
 
@@ -132,6 +134,7 @@ impl ClusterTransaction {
             has_locking_reads: false,
             retains_snapshot: AtomicBool::new(false),
             readers: BTreeMap::new(),
+            followed: (0, false),
             _ticket: None,
         }
     }
@@ -305,6 +308,11 @@ impl Transaction for ClusterTransaction {
         let Some(standby) = self.participants.standby.get() else { return Ok(()) };
         self.retains_snapshot.store(true, Ordering::Relaxed);
         Arc::clone(standby).open_all(&self.participants.pool).map_err(Error::from)
+    }
+
+    fn follow_definitions(&mut self) -> bool {
+        self.follow_catalog();
+        self.followed.1
     }
 
     fn address_epoch(&self) -> u64 {

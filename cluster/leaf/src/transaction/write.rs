@@ -169,19 +169,17 @@ pub(super) struct Target<'a> {
     transaction: &'a Transaction,
     part: &'a Part,
     def: &'a TableDef,
+    uses_columns: bool,
 }
 
 impl<'a> Target<'a> {
     /// A statement that uses only addresses does not depend on the definition.
     pub fn open(transaction: &'a Transaction, def: &'a TableDef, ordinal: u32, uses_columns: bool) -> Result<Target<'a>> {
-        let part = transaction.changed(ordinal)?;
+        let target = Target { transaction, part: transaction.changed(ordinal)?, def, uses_columns };
         if uses_columns {
-            part.with(|State { transaction, .. }| {
-                transaction.settle(&def.name)?;
-                Ok(transaction.table(&def.name).map_or(Ok(()), |seen| seen.def.check_revision(def.revision()))?)
-            })?;
+            target.part.with(|State { transaction, .. }| Ok(transaction.settle(&def.name)?))?;
         }
-        Ok(Target { transaction, part, def })
+        Ok(target)
     }
 
     fn compute<T: Send>(
@@ -189,7 +187,12 @@ impl<'a> Target<'a> {
         rows: usize,
         work: impl FnOnce(&mut stoa_columnstore::Transaction, &str) -> stoa_columnstore::Result<T> + Send,
     ) -> Result<T> {
-        self.part.with(|state| self.transaction.compute(rows, || work(&mut state.transaction, &self.def.name)).map_err(refused))
+        self.part.with(|State { transaction, .. }| {
+            if let Some(seen) = self.uses_columns.then(|| transaction.table(&self.def.name)).flatten() {
+                seen.def.check_revision(self.def.revision())?;
+            }
+            self.transaction.compute(rows, || work(transaction, &self.def.name)).map_err(refused)
+        })
     }
 
     fn added(&self, rows: u64) -> Result<()> {

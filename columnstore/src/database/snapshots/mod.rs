@@ -13,6 +13,7 @@
 //! participants can tell that it is only an upper bound.
 
 mod ordering;
+mod redefinitions;
 mod retention;
 mod view;
 
@@ -170,7 +171,7 @@ impl SnapshotHistory {
         if timestamp < oldest {
             return Err(Error::SnapshotExpired { oldest });
         }
-        Ok(View { base: Arc::clone(base), timestamp, later })
+        Ok(View::at(Arc::clone(base), timestamp, later))
     }
 
     /// Publishes a durable state, and the timed commits in it.

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 
+use super::redefinitions::Redefinitions;
 use crate::catalog::Catalog;
 use crate::table::Table;
 use crate::{Error, Result};
@@ -108,12 +109,31 @@ pub(in crate::database) struct View {
     pub base: Arc<Catalog>,
     pub(super) timestamp: u64,
     pub(super) later: Vec<Arc<TimedCommit>>,
+    /// The [`Catalog::definitions`] that it has followed.
+    followed: u64,
+    /// They are applied to `base`, but not to the states of `later`.
+    redefinitions: Option<Arc<Redefinitions>>,
 }
 
 impl View {
     /// Exactly this state.
     pub fn of(base: Arc<Catalog>) -> View {
-        View { base, timestamp: 0, later: Vec::new() }
+        View::at(base, 0, Vec::new())
+    }
+
+    pub(super) fn at(base: Arc<Catalog>, timestamp: u64, later: Vec<Arc<TimedCommit>>) -> View {
+        View { followed: base.definitions, base, timestamp, later, redefinitions: None }
+    }
+
+    /// Shows its rows through the definitions of a later state, where they carry over. Returns whether any has changed.
+    pub fn follow(&mut self, newest: &Catalog) -> bool {
+        if std::mem::replace(&mut self.followed, newest.definitions) == newest.definitions {
+            return false;
+        }
+        let Some(all) = Redefinitions::extended(self.redefinitions.as_deref(), &self.base, newest) else { return false };
+        self.base = all.apply(&self.base);
+        self.redefinitions = Some(Arc::new(all));
+        true
     }
 
     pub fn is_newer_than(&self, other: &View) -> bool {
@@ -134,7 +154,8 @@ impl View {
 
     fn later_state(&self, table: Option<u64>) -> Option<Arc<Catalog>> {
         let commits = self.later.iter().filter(|commit| commit.changes(table));
-        commits.filter_map(|commit| commit.visible_at(self.timestamp)).max_by_key(|state| state.sequence)
+        let state = commits.filter_map(|commit| commit.visible_at(self.timestamp)).max_by_key(|state| state.sequence)?;
+        Some(if let Some(all) = &self.redefinitions { all.apply(&state) } else { state })
     }
 
     /// A table, by its name without regard to case.

@@ -133,6 +133,16 @@ impl Transaction {
 
     /// Makes attempts to log the changes, given the inserted rows.
     fn end_with<T>(&mut self, mode: &CommitMode, attempt: impl Fn(&Transaction, &[Change]) -> Result<T>) -> Result<T> {
+        loop {
+            match self.end_as_defined(mode, &attempt) {
+                Err(error) if self.follow_after(&error) => {}
+                ended => return ended,
+            }
+        }
+    }
+
+    /// The same with the definitions that the changes have now.
+    fn end_as_defined<T>(&mut self, mode: &CommitMode, attempt: impl Fn(&Transaction, &[Change]) -> Result<T>) -> Result<T> {
         let inserted = self.inserted()?;
         staging::wait(&self.database, added_segments(&inserted).chain(self.loads.iter().flat_map(Load::segments)))?;
         if matches!(mode, CommitMode::Prepare { .. }) {

@@ -12,6 +12,7 @@ use arrow::array::ArrayRef;
 use roaring::RoaringTreemap;
 use stoa_error::Cause;
 
+use super::carry_over::Definitions;
 use super::{Transaction, split, taken};
 use crate::catalog::Catalog;
 use crate::database::forward::{Forward, forwarded};
@@ -224,7 +225,12 @@ impl Transaction {
     /// Those of [`crate::Database::snapshot_at`] and [`Locks::check`]; if a changed table was altered or dropped. The next use of a
     /// table reports a conflict of its rows. After an error the snapshot is unchanged, so another call fails too.
     pub fn refresh(&mut self, timestamp: u64, timeout: Duration) -> Result<()> {
-        let newer = self.database.view_at(timestamp)?;
+        let mut newer = self.database.view_at(timestamp)?;
+        if self.definitions != Definitions::Fixed {
+            let newest = self.database.catalog();
+            self.follow(&newest);
+            newer.follow(&newest);
+        }
         if newer.base.term != self.snapshot.base.term {
             self.locks.check()?;
         }

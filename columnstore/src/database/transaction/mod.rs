@@ -3,6 +3,7 @@
 //! First committer wins: a commit fails if a row that it deletes was deleted since its snapshot, or a unique key that it adds was
 //! added (Berenson et al., "A Critique of ANSI SQL Isolation Levels", 1995).
 
+mod carry_over;
 mod commit_protocol;
 mod locking;
 mod read_validation;
@@ -36,6 +37,7 @@ use crate::table::keys::{SoughtKeys, read_rows};
 use crate::table::row_set::RowSet;
 use crate::values::sizes::joined;
 use crate::{Error, Reads, Result, in_memory};
+use carry_over::Definitions;
 use commit_protocol::CommitMode;
 use locking::LockedWrites;
 use read_validation::TableRead;
@@ -52,6 +54,7 @@ pub struct Transaction {
     number: u64,
     snapshot: View,
     read_view: Option<ReadView>,
+    definitions: Definitions,
     /// Temporary tables that were created after the snapshot, as they were when first used. Only its own session changes them.
     adopted: Mutex<Vec<Arc<Table>>>,
     /// Its changes of tables, by table id. They may still be based on an earlier snapshot.
@@ -117,6 +120,7 @@ impl Database {
             snapshot,
             adopted: Mutex::default(),
             read_view: None,
+            definitions: Definitions::Fixed,
             changed: Mutex::default(),
             loads: vec![],
             numbered: vec![],
@@ -169,6 +173,7 @@ impl Transaction {
         *self.changed.get_mut() = savepoint.changed;
         self.loads.truncate(savepoint.loads);
         self.locks.undo(savepoint.locks);
+        self.convert_changes();
         self.hide_earlier_changes();
     }
 

@@ -24,7 +24,7 @@ use crate::table::row_set::{RowSet, segment_addresses};
 use crate::{Error, Reads, Result};
 
 pub(super) struct ReadView {
-    snapshot: View,
+    pub snapshot: View,
     /// Queries see it, instead of the snapshot of the writes.
     pub is_active: bool,
     /// By ID, a changed table as writes and as queries last saw it.

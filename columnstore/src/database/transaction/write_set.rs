@@ -320,7 +320,10 @@ impl Transaction {
         let all = self.changed.get_mut().values_mut();
         for changed in all.filter(|changed| changed.is_large() && !changed.table.def.is_temporary()) {
             let catalog = self.database.catalog();
-            *changed = Arc::new(changed.rebased(&catalog, &forwarding_addresses(&self.database))?);
+            // The changes may have followed a definition that is not published yet.
+            if catalog.table_of(changed.base.id).is_none_or(|now| now.def.revision() >= changed.base.def.revision()) {
+                *changed = Arc::new(changed.rebased(&catalog, &forwarding_addresses(&self.database))?);
+            }
         }
         Ok(())
     }

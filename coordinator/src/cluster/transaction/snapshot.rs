@@ -11,6 +11,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use stoa_catalog::FeatureLevel;
+use stoa_columnstore::TableDef;
+use stoa_columnstore::internal::carries_over;
 use stoa_rpc::internal::ReadPoint;
 use stoa_rpc::leaf::Freshness;
 use stoa_rpc::{Cause, Failure, FailureKind, Result};
@@ -37,6 +40,27 @@ pub(super) struct ReadView {
 }
 
 impl ClusterTransaction {
+    /// Adopts the newest table definitions that carry over. The leaves do the same when they receive them.
+    pub(super) fn follow_catalog(&mut self) {
+        let (version, own) = (self.shared.admin.catalog().version, &mut self.participants);
+        if own.level < FeatureLevel::V2 || std::mem::replace(&mut self.followed.0, version) == version {
+            return;
+        }
+        let newest = self.shared.admin.database(&own.database.name).ok();
+        let Some(newest) = newest.filter(|newest| !Arc::ptr_eq(&newest.tables, &own.database.tables)) else { return };
+        let is_later =
+            |(key, now): &(&String, &Arc<TableDef>)| own.database.tables.get(*key).is_some_and(|seen| carries_over(now, seen));
+        let later = Vec::from_iter(newest.tables.iter().filter(is_later).map(|(key, now)| (key.clone(), now.clone())));
+        if later.is_empty() {
+            return;
+        }
+        Arc::make_mut(&mut Arc::make_mut(&mut own.database).tables).extend(later);
+        if own.is_on(&self.home.name) {
+            self.home = own.database.clone();
+        }
+        self.followed.1 = true;
+    }
+
     /// Discards the snapshot and adopts the newest table definitions. Once it has reached a leaf, a transaction keeps its masters.
     pub(super) fn refresh_snapshot(&mut self) -> stoa_engine::Result<()> {
         let own = &mut self.participants;

@@ -35,8 +35,10 @@ pub(super) struct EmbeddedTransaction {
 
 impl EmbeddedTransaction {
     pub fn begin(store: &Embedded) -> EmbeddedTransaction {
+        let mut transaction = store.database.begin();
+        transaction.follow_definitions();
         EmbeddedTransaction {
-            transaction: store.database.begin(),
+            transaction,
             savepoint: None,
             rows: 0,
             segment_threshold_rows: store.insert_rows() as u64,
@@ -92,6 +94,10 @@ impl Transaction for EmbeddedTransaction {
 
     fn table(&self, name: &str) -> Option<Arc<TableDef>> {
         Some(self.names.seen_def(&self.transaction.table(&self.names.kept(name))?.def))
+    }
+
+    fn follow_definitions(&mut self) -> bool {
+        self.transaction.follow_definitions()
     }
 
     fn revision(&self, name: &str) -> Option<u64> {

@@ -143,6 +143,13 @@ pub trait Transaction: Send {
         0
     }
 
+    /// Adopts the newest definitions of the tables whose changes carry over, between two statements. Returns whether it has adopted
+    /// any since it began.
+    #[doc(hidden)]
+    fn follow_definitions(&mut self) -> bool {
+        false
+    }
+
     /// The revision of that definition.
     #[doc(hidden)]
     fn revision(&self, name: &str) -> Option<u64> {

@@ -62,6 +62,8 @@ pub(crate) struct Going {
     compound: Option<OnChange>,
     /// How often those statements have restarted.
     pub restarts: u32,
+    /// How often the current statement was planned again for an altered table.
+    replans: u32,
     /// One for each table that it has changed or locked rows of.
     intents: Vec<WriteIntent>,
     admission: Admission,
@@ -176,6 +178,9 @@ impl Transactions {
 /// Within this time replicas take over from a leaf that was lost.
 const FAILOVER: Duration = Duration::from_secs(5);
 
+/// The attempts of a statement while a definition that carries over reaches all nodes. They take about 0.3 seconds.
+const MAX_REPLANS: u32 = 12;
+
 const NODE: &str = "a node failed or a partition moved";
 
 const ALTERED: &str = "a table was altered";
@@ -233,6 +238,7 @@ impl Going {
             self.transaction.use_database(store.database_name())?;
             store.database_name().clone_into(&mut self.database);
         }
+        self.transaction.follow_definitions();
         if self.setup.keeps_read_view && purpose == Purpose::Query && self.compound.is_none() {
             return self.enter_read_view(pins);
         }
@@ -252,6 +258,13 @@ impl Going {
             return self.pin_snapshot();
         }
         Ok(())
+    }
+
+    /// Whether a statement that found a table altered may succeed with a new plan, since the transaction was carried over.
+    fn may_replan(&mut self, store: &dyn Store) -> bool {
+        store.deployment().catch_up(0);
+        self.replans += 1;
+        self.transaction.follow_definitions() && self.replans <= MAX_REPLANS
     }
 
     fn pin_snapshot(&self) -> Result<()> {
@@ -379,6 +392,7 @@ impl Open {
             savepoints: vec![],
             compound: None,
             restarts: 0,
+            replans: 0,
             intents: vec![],
             admission,
         }))
@@ -428,6 +442,9 @@ impl Open {
             going.admission.note_activity(false);
             match done {
                 Err(error) if error.is_altered() => {
+                    if going.used && going.may_replan(store) {
+                        return Err(error);
+                    }
                     if going.used {
                         let copy = recopied::explain(store, &*going.transaction);
                         *self = Open::Lost(if copy.is_some() { RECOPIED } else { ALTERED });
@@ -453,7 +470,7 @@ impl Open {
                 // The client has seen no rows, so its next attempt may still move the snapshot.
                 Err(error) if matches!(error.cause(), Cause::LockTimeout | Cause::LockNotAvailable) => return Err(error),
                 done => {
-                    going.used = true;
+                    (going.used, going.replans) = (true, 0);
                     return done;
                 }
             }

@@ -1,0 +1,50 @@
+//! The schema changes that open transactions survive. They commute with writes: a row that is converted afterwards equals one that
+//! was committed before.
+
+use arrow::array::ArrayRef;
+
+use super::TableDef;
+use super::schema_change::TableState;
+use crate::Result;
+
+/// Whether a transaction that saw `earlier` can continue with `later`, which is a new revision of the same table.
+#[must_use]
+pub fn carries_over(later: &TableDef, earlier: &TableDef) -> bool {
+    let keeps_types = || {
+        let (before, after) = (earlier.column_numbers(), later.column_numbers());
+        let mut kept =
+            after.iter().zip(&later.columns).filter_map(|(number, now)| Some((before.iter().position(|n| n == number)?, now)));
+        kept.all(|(at, now)| later.layout.can_read(&earlier.columns[at].ty, &now.ty))
+    };
+    later.revision() > earlier.revision()
+        && (&later.name, later.identity(), later.state()) == (&earlier.name, earlier.identity(), TableState::Live)
+        && !later.is_temporary()
+        // A new revision also keeps earlier transactions from committing without a leaf that has joined.
+        && !later.reference
+        && !earlier.reference
+        // Locks and read sets name a key by its position.
+        && key_numbers(later) == key_numbers(earlier)
+        && later.identity_key() == earlier.identity_key()
+        && later.accepts_rows_of(earlier)
+        && keeps_types()
+}
+
+/// Whether row locks still protect their rows after a change that [`carries_over`]. A row without a key is locked by all its values.
+#[must_use]
+pub fn keeps_locks(later: &TableDef, earlier: &TableDef) -> bool {
+    later.identity_key().is_some() || later.column_numbers() == earlier.column_numbers()
+}
+
+/// Converts all columns of rows between two definitions of a table. Columns are not narrowed.
+///
+/// # Errors
+/// If an initial value cannot be read.
+pub fn carried_columns(columns: &[ArrayRef], from: &TableDef, to: &TableDef) -> Result<Vec<ArrayRef>> {
+    to.columns_of(&from.column_numbers(), columns)
+}
+
+/// The column numbers of the unique keys and of the shard key.
+fn key_numbers(def: &TableDef) -> Vec<Vec<u32>> {
+    let (numbers, keys) = (def.column_numbers(), def.unique_keys.iter().map(|key| &key.columns).chain([&def.shard_key]));
+    keys.map(|key| key.iter().map(|ordinal| numbers[*ordinal as usize]).collect()).collect()
+}
