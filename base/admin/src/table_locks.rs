@@ -61,8 +61,8 @@ pub struct BarrierRequest {
     pub tables: Vec<LockScope>,
     /// Whether new transactions and writes are held back.
     pub holds: bool,
-    /// Transactions that have been idle for longer are ignored.
+    /// Transactions and loads that have been idle for longer are ignored.
     pub max_idle: Duration,
-    /// Transactions and writes that are older are ignored.
+    /// Older transactions are ignored, unless they have written to the tables.
     pub max_age: Duration,
 }

@@ -49,7 +49,10 @@ fn a_pipe_is_read_only_once() {
     run("ROLLBACK");
     completes(waiting, "t");
 
-    let altered = load(&cluster, folder.path(), "REPLACE INTO TABLE t", || run("ALTER TABLE t ADD COLUMN v INT"));
+    run("DELETE FROM t WHERE id > 50");
+    completes(load(&cluster, folder.path(), "REPLACE INTO TABLE t", || run("ALTER TABLE t ADD COLUMN v INT FIRST")), "t");
+    run("ALTER TABLE t DROP COLUMN v; SET ddl_wait_timeout = 20");
+    let altered = load(&cluster, folder.path(), "REPLACE INTO TABLE t", || run("ALTER TABLE t SORT KEY (id)"));
     let message = text(&altered.wait_with_output().unwrap());
     assert!(message.contains("the pipe cannot be read again"), "{message}");
 

@@ -25,7 +25,7 @@ use stoa_replication::internal::Periods;
 
 use crate::sessions::report::{Lock, LockKind};
 use crate::{Error, Result};
-pub(crate) use barriers::Admission;
+pub(crate) use barriers::{Admission, LIFETIME as BARRIER_LIFETIME};
 pub(crate) use lease::{Lease, random};
 pub(crate) use names::NameLease;
 use waiters::Waiters;

@@ -2,7 +2,8 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use stoa_engine::Session;
+use stoa_engine::{Error, Session};
+use stoa_exec::Progress;
 use stoa_testing::{satisfies, wait_until};
 
 use super::concurrent::alongside;
@@ -34,9 +35,31 @@ fn no_writer_fails() {
             "ALTER TABLE t ADD CONSTRAINT pair UNIQUE (id, x)",
             "ALTER TABLE t DROP CONSTRAINT pair, DROP x",
             "ALTER TABLE t ALTER n TYPE INT",
+            "ALTER TABLE t ADD s SERIAL",
+            "ALTER TABLE t DROP s",
         ];
         alongside(session, &round.repeat(2), &[&alone, &writes, &reads_first]);
         assert_eq!(ok(session, "SELECT sum(n) FROM t"), [commits.into_inner().to_string()]);
+    });
+}
+
+#[test]
+fn a_rebuild_waits_for_an_open_load() {
+    embedded_and_on_leaves(|session| {
+        let (loader, progress) = (Session::new(session.store()), Progress::default());
+        ok(session, &format!("{TABLE}; {PATIENT}"));
+        let mut load = loader.load("t").unwrap();
+        load.push(&loader.query("SELECT 4, 9", &Default::default()).unwrap().batches[0]).unwrap();
+        std::thread::scope(|scope| {
+            let alter =
+                || session.run("ALTER TABLE t SORT KEY (n)", &Default::default(), &progress, &mut |_| Ok::<(), Error>(()));
+            let alter = scope.spawn(alter);
+            wait_until("the rows are copied", || progress.now().0 >= 3 || alter.is_finished());
+            assert!(!alter.is_finished());
+            load.finish().unwrap();
+            alter.join().unwrap().unwrap();
+        });
+        assert_eq!(ok(session, "SELECT sum(n) FROM t"), ["9"]);
     });
 }
 
@@ -47,7 +70,7 @@ fn check_waits(of_holder: &str, of_alter: &str) {
     holder.ok("BEGIN; UPDATE t SET n = 1 WHERE id = 1");
     let waits = format!("SELECT count(*) FROM information_schema.INNODB_LOCK_WAITS WHERE requesting_trx_id = {id}");
     for is_killed in [true, false] {
-        alter.send("ALTER TABLE t ADD x INT DEFAULT 7 FIRST");
+        alter.send("ALTER TABLE t ADD x INT DEFAULT 7 FIRST, SORT KEY (n)");
         wait_until("the wait is listed", || satisfies(other.ok(&waits), |found| found == "1"));
         // Other writers do not queue after it.
         other.ok("BEGIN; UPDATE t SET n = n + 1 WHERE id = 2; COMMIT");
@@ -55,8 +78,18 @@ fn check_waits(of_holder: &str, of_alter: &str) {
         assert_eq!(alter.result().starts_with("error"), is_killed);
     }
     assert_eq!(holder.ok("SELECT sum(x), sum(n) FROM t"), "21 3");
+    // A running write is never overtaken, however long it waits for the holder.
+    holder.ok("BEGIN; SELECT n FROM t WHERE id = 1 FOR UPDATE");
+    other.send("UPDATE t SET n = 5 WHERE id = 1");
+    let all_waits = "SELECT count(*) FROM information_schema.INNODB_LOCK_WAITS";
+    wait_until("the write waits", || satisfies(alter.ok(all_waits), |found| found == "1"));
+    alter.ok("SET ddl_wait_timeout = 20; SET lock_wait_timeout = 1");
+    assert!(alter.run("ALTER TABLE t SORT KEY (id)").starts_with("error 1205"));
+    holder.ok("COMMIT");
+    assert!(!other.result().starts_with("error"));
+    // An idle transaction is, since its client may be waiting for the statement.
     holder.ok("BEGIN; DELETE FROM t");
-    alter.ok("SET ddl_wait_timeout = 20; ALTER TABLE t DROP x");
+    alter.ok("ALTER TABLE t SORT KEY (id)");
     assert!(holder.run("COMMIT").starts_with("error 1213"));
     holder.ok("DROP TABLE t");
 }

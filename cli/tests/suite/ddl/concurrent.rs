@@ -87,7 +87,7 @@ fn a_load_cannot_bypass_a_constraint_that_overtakes_it() {
             let null = session.query("SELECT CAST(NULL AS INT)", &Default::default()).unwrap();
             let mut load = session.load("t").unwrap();
             load.push(&null.batches[0]).unwrap();
-            ok(session, &format!("ALTER TABLE t {clause}"));
+            ok(session, &format!("SET ddl_wait_timeout = 20; ALTER TABLE t {clause}"));
             assert!(load.finish().unwrap_err().is_altered(), "{clause}");
         }
     });

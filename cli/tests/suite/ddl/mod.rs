@@ -1,6 +1,7 @@
 //! DDL is atomic: under crashes, next to readers and writers, and compared with a model.
 
 mod barrier;
+mod carry_over;
 mod cluster;
 mod concurrent;
 mod crash;

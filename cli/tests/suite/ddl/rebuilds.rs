@@ -43,6 +43,8 @@ fn late_writes_must_satisfy_the_new_definition() {
             ("ALTER v SET NOT NULL", "v = NULL", "contains null"),
             ("ALTER v TYPE TINYINT", "v = 999", "999"),
             ("ADD UNIQUE (twin)", "twin = 8", "duplicate"),
+            ("ADD CHECK (v < 9), SORT KEY (v)", "v = 9", "check"),
+            ("ALTER v SET NOT NULL, SORT KEY (v)", "v = NULL", "contains null"),
         ] {
             ok(session, &setup(""));
             let before = ok(session, "SHOW CREATE TABLE t");
@@ -68,6 +70,25 @@ fn late_writes_can_exchange_unique_values_and_raise_the_counter() {
             let found =
                 ok(session, "INSERT INTO t (v) VALUES (1); SELECT count(*), max(id) FROM t; SELECT * FROM t WHERE twin = 1");
             assert_eq!(found, [format!("{},9001", ROWS + 1), format!("{last},0,1")]);
+        }
+    });
+}
+
+#[test]
+fn moved_rows_leave_no_gaps_in_a_new_auto_increment_column() {
+    embedded_and_on_leaves(|session| {
+        // Each writer also deletes one row.
+        for (sql, rows) in [("UPDATE t SET v = 1 WHERE id < 9", 1), ("UPDATE t SET v = 1", 1), ("SELECT 1", 5)] {
+            ok(session, &setup(""));
+            let write = |writer: &Session, _: &CancelToken| {
+                ok(writer, &format!("{sql}; INSERT INTO t SELECT 9000 + i, 0, 0 FROM range({rows}) r (i)"));
+                ok(&Session::new(writer.store()), "OPTIMIZE TABLE t FULL");
+            };
+            interrupted(session, "ADD n SERIAL, ADD g BIGINT AS (n * 2)", write).unwrap();
+            let found = ok(session, "SELECT count(*), count(DISTINCT n), min(n), max(n), sum(g - 2 * n) FROM t");
+            assert_eq!(found, [format!("{0},{0},1,{0},0", ROWS - 1 + rows)], "{sql}");
+            let next = "INSERT INTO t (id) VALUES (-1); SELECT count(*) - count(DISTINCT n) FROM t";
+            assert_eq!(ok(session, next), ["0"]);
         }
     });
 }

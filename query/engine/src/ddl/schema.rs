@@ -6,12 +6,13 @@
 
 use std::sync::Arc;
 
+use stoa_columnstore::internal::{carries_over, keeps_locks};
 use stoa_columnstore::{SchemaChange, TableDef, TableState, TableVersion};
 use stoa_exec::CancelToken;
 use stoa_plan::names::TableName;
 use stoa_sql::CreateSequence;
 
-use super::barrier::Barrier;
+use super::barrier::{Barrier, Impact};
 use super::drop::Disposal;
 use super::materialized_views::dependents::Dependents;
 use super::sequences;
@@ -71,20 +72,39 @@ impl<'s> SchemaTransaction<'s> {
         Ok(transaction)
     }
 
-    fn raise_barrier(&mut self) -> Result<()> {
-        self.barrier.as_mut().map_or(Ok(()), Barrier::raise)
+    fn raise_barrier(&mut self, impact: Impact) -> Result<()> {
+        self.barrier.as_mut().map_or(Ok(()), |barrier| barrier.raise(impact))
     }
 
-    /// Whether a change would fail the open transactions that use its table. Changes of indexes and comments do not.
-    fn invalidates(&self, change: &SchemaChange) -> bool {
-        let SchemaChange::Alter { table, def } = change else { return matches!(change, SchemaChange::Replace { .. }) };
-        let revision = def.clone().succeeding(&table.name, table.version + 1).revision();
-        self.store.table(&table.name).is_some_and(|old| old.state() == TableState::Live && old.revision() != revision)
+    /// Lets new transactions begin. Writes to a locked table still wait.
+    pub fn lift_barrier(&mut self) {
+        self.barrier.iter_mut().for_each(Barrier::lift);
+    }
+
+    /// What a change does to open transactions. Those of a locked table were waited for.
+    fn impact(&self, change: &SchemaChange) -> Impact {
+        let Some(old) = self.store.table(change.name()).filter(|old| old.state() == TableState::Live) else {
+            return Impact::None;
+        };
+        let new = match change {
+            SchemaChange::Alter { table, def } => def.clone().succeeding(&table.name, table.version + 1),
+            SchemaChange::Replace { .. } => return Impact::Aborts,
+            SchemaChange::Drop(_) | SchemaChange::DropView(_) | SchemaChange::CreateView { .. } => return Impact::None,
+        };
+        if new.revision() == old.revision() {
+            Impact::None
+        } else if !carries_over(&new, &old) || self.store.deployment().lacks_collation_weights() {
+            Impact::Aborts
+        } else if keeps_locks(&new, &old) {
+            Impact::None
+        } else {
+            Impact::LosesLocks
+        }
     }
 
     /// Blocks writes to a table. A scan of the returned version sees every write that was or will be acknowledged.
     pub fn lock(&mut self, def: &TableDef, state: TableState) -> Result<Arc<TableDef>> {
-        self.raise_barrier()?;
+        self.raise_barrier(Impact::Aborts)?;
         self.locked.push(def.name.clone());
         let locked = def.clone().identified(temporary::unique_number()).with_state(state);
         self.store.commit_schema(vec![SchemaChange::Alter { table: def.table_version(), def: locked }])?;
@@ -97,7 +117,7 @@ impl<'s> SchemaTransaction<'s> {
     pub fn unlock(&mut self, locked: &TableDef) -> Result<Arc<TableDef>> {
         let def = locked.clone().with_state(TableState::Live);
         self.store.commit_schema(vec![SchemaChange::Alter { table: locked.table_version(), def }])?;
-        self.barrier.iter_mut().for_each(Barrier::lift);
+        self.lift_barrier();
         existing(self.store, &locked.name)
     }
 
@@ -226,9 +246,7 @@ impl<'s> SchemaTransaction<'s> {
                 None => SchemaChange::Alter { table: staged, def },
             });
         }
-        if changes.iter().any(|change| self.invalidates(change)) {
-            self.raise_barrier()?;
-        }
+        self.raise_barrier(changes.iter().map(|change| self.impact(change)).max().unwrap_or(Impact::None))?;
         changes = self.dependents.complete(self.store, &changes)?;
         // During a rolling upgrade a cluster applies the changes one by one. In this order no table lacks its sequences.
         changes.sort_by_key(|change| match change {

@@ -17,6 +17,7 @@ use super::Dispatcher;
 use crate::consumer::Out;
 use crate::ddl::{create, log};
 use crate::stored_values::{assigned, sql_type_name};
+use crate::table_locks::WriteIntent;
 use crate::transaction::implicit_commit;
 use crate::transaction::limits::Workload;
 use crate::visible;
@@ -87,11 +88,12 @@ impl Dispatcher {
         if table.is_empty() || stoa_plan::names::has_reserved_character(table) {
             return Err(Error::Invalid(format!("invalid table name {table:?}")));
         }
-        let _intent = self
+        let intent = self
             .transactions()
             .locks()
             .write_intent(self.transactions().locks().lock_scope(table).filter(|_| !ingest.temporary), cancel)?;
         let is_stored = !ingest.temporary && self.transactions().with_fresh_catalog(|| existing(self.store(), table)).is_ok();
+        let _intent = if is_stored && ingest.if_exists == IfExists::Append { intent } else { intent.map(WriteIntent::of_ddl) };
         // Without a stored table of the name, an append finds a temporary one, as INSERT does.
         let may_be_temporary = ingest.temporary || !is_stored && ingest.if_exists == IfExists::Append;
         let has_temporary = may_be_temporary && self.names().temporary_name(table).is_some();

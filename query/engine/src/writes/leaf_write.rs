@@ -7,8 +7,8 @@ use std::cell::Cell;
 use arrow::array::RecordBatch;
 use stoa_columnstore::TableDef;
 use stoa_error::{Cause, FailureKind};
-use stoa_exec::CancelToken;
 use stoa_exec::write::{IdDemand, IdRange, WriteCounts, id_columns};
+use stoa_exec::{CancelToken, Progress};
 use stoa_plan::write::{DistributedWrite, WriteKind, WriteStep};
 use stoa_plan::{Literal, ParameterId, Query};
 
@@ -79,6 +79,21 @@ impl LeafWrite {
             check_same(transaction, def)?;
             Ok(write.run(&session, transaction, None)?.map(|(counts, _)| counts.inserted))
         })
+    }
+
+    /// Runs a plain INSERT in a transaction of the engine, and returns its number of rows. `None`: nothing has changed.
+    /// `is_only`: the transaction does nothing else with the table.
+    pub fn insert_in(
+        self,
+        session: &SessionHost<'_>,
+        transaction: &mut dyn Transaction,
+        is_only: bool,
+        progress: &Progress,
+    ) -> Result<Option<u64>> {
+        let write = if is_only { self.in_bulk() } else { self };
+        let written =
+            transaction.write_on_leaves(&write.plan, &mut Host::new(&write, session, None), &session.ctx.cancel, progress)?;
+        Ok(written.map(|counts| counts.inserted))
     }
 
     /// Runs the operator of [`LeafWrite::pipeline`], as [`Transaction::ingest_on_leaves`] does.

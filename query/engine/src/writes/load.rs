@@ -26,6 +26,9 @@ impl Writes {
             self.transactions().with_fresh_catalog(|| self.store().deployment().check_insert(table))?;
         }
         self.transactions().check_writable(table)?;
+        // ALTER TABLE must not pass between the definition that it gets and the registration of the stream.
+        let _opening =
+            self.store().table_locks().admit(self.cx().activity.key(), self.store().database_name(), || cancel.clone())?;
         if self.transactions().writes_in_transaction() {
             return Ok(Box::new(WriteStream::in_transaction(self, self.names().existing(table)?, cancel)));
         }

@@ -16,7 +16,7 @@ pub(super) fn option(cursor: &mut Cursor<'_>) -> Result<Option<AlterTable>, SqlE
     }
     if cursor.take("ALGORITHM") || cursor.take("LOCK") {
         cursor.take_token(&Token::Eq);
-        // LOCK needs no clause: the few changes that block writes warn without it.
+        // LOCK needs no clause: a statement that blocks writes warns with or without it.
         let is_instant = matches!(cursor.word()?.as_str(), "instant" | "nocopy");
         return Ok(Some(if is_instant { AlterTable::ExpectOnline } else { AlterTable::Compound(vec![]) }));
     }

@@ -5,11 +5,14 @@ use std::ops::RangeInclusive;
 use arrow::array::AsArray;
 use arrow::datatypes::UInt64Type;
 use stoa_columnstore::{RowSet, TableDef};
+use stoa_exec::write::id_columns;
+use stoa_exec::write::internal::as_integers;
 use stoa_exec::{CancelToken, Progress};
 use stoa_plan::{
     BinaryOp, ColumnId, DataType, Expr, Field, Literal, Node, Plan, Query, ROW_ADDRESS, Scan, ScanColumn, ScanSource, Value,
 };
 
+use super::recycled_ids::FreeIds;
 use crate::names::view::table_info;
 use crate::writes::Writes;
 use crate::writes::streamed::{self, Take};
@@ -30,7 +33,7 @@ pub(super) struct LiveRows(Query);
 
 impl LiveRows {
     pub fn plan(writes: &Writes, table: &TableDef) -> Result<LiveRows> {
-        scan(writes, table, &[ROW_ADDRESS], DataType::Binary).map(LiveRows)
+        scan(writes, table, &[(ROW_ADDRESS, DataType::Binary)]).map(LiveRows)
     }
 
     pub fn read(&self, snapshot: &dyn Transaction, table: &TableDef, cancel: &CancelToken) -> Result<RowSet> {
@@ -51,10 +54,19 @@ pub(super) struct Copies(Query);
 
 impl Copies {
     pub fn plan(writes: &Writes, staged: &TableDef) -> Result<Copies> {
-        scan(writes, staged, &[staged.columns.len() as u32 - 1, ROW_ADDRESS], DataType::UInt64).map(Copies)
+        let addresses = [staged.columns.len() as u32 - 1, ROW_ADDRESS].map(|ordinal| (ordinal, DataType::UInt64));
+        let ids = id_columns(staged).map(|ordinal| (ordinal as u32, staged.columns[ordinal].logical_type()));
+        scan(writes, staged, &Vec::from_iter(addresses.into_iter().chain(ids))).map(Copies)
     }
 
-    pub fn find(&self, snapshot: &dyn Transaction, staged: &TableDef, sources: &RowSet, cancel: &CancelToken) -> Result<RowSet> {
+    /// Returns their addresses and their generated values.
+    pub fn find(
+        &self,
+        snapshot: &dyn Transaction,
+        staged: &TableDef,
+        sources: &RowSet,
+        cancel: &CancelToken,
+    ) -> Result<(RowSet, FreeIds)> {
         let plan = edited(&self.0, staged, |scan| {
             if sources.len() <= LIST_ROWS as u64 {
                 let input = Box::new(Expr::Column(ColumnId(0), DataType::UInt64));
@@ -62,13 +74,19 @@ impl Copies {
                 scan.filters.push(Expr::InList { input, list, negated: false });
             }
         });
-        let mut copies = RowSet::default();
+        let (mut copies, mut free) = (RowSet::default(), FreeIds::new());
         run(snapshot, &plan, cancel, &mut |batch| {
-            let [source, own] = [0, 1].map(|at| batch.column(at).as_primitive::<UInt64Type>().values().iter().copied());
-            copies.extend(source.zip(own).filter(|(source, _)| sources.contains(*source)).map(|(_, own)| own));
+            let [source, own] = [0, 1].map(|at| batch.column(at).as_primitive::<UInt64Type>().values());
+            let rows = Vec::from_iter((0..batch.num_rows()).filter(|row| sources.contains(source[*row])));
+            copies.extend(rows.iter().map(|row| own[*row]));
+            for (ordinal, ids) in id_columns(staged).zip(&batch.columns()[2..]) {
+                let ids = as_integers(ids)?;
+                free.entry(ordinal).or_default().extend(rows.iter().map(|row| ids.value(*row)));
+            }
             Ok(())
         })?;
-        Ok(copies)
+        free.values_mut().for_each(|ids| ids.sort_unstable_by(|a, b| b.cmp(a)));
+        Ok((copies, free))
     }
 }
 
@@ -118,9 +136,9 @@ fn edited(plan: &Query, table: &TableDef, edit: impl Fn(&mut Scan)) -> Query {
     plan
 }
 
-fn scan(writes: &Writes, table: &TableDef, ordinals: &[u32], ty: DataType) -> Result<Query> {
-    let column = |(id, ordinal): (u32, &u32)| ScanColumn { ordinal: *ordinal, field: field(ColumnId(id), ty) };
-    let columns: Vec<ScanColumn> = (0..).zip(ordinals).map(column).collect();
+fn scan(writes: &Writes, table: &TableDef, columns: &[(u32, DataType)]) -> Result<Query> {
+    let column = |(id, &(ordinal, ty)): (u32, &(u32, DataType))| ScanColumn { ordinal, field: field(ColumnId(id), ty) };
+    let columns: Vec<ScanColumn> = (0..).zip(columns).map(column).collect();
     let output = columns.iter().map(|column| column.field.clone()).collect();
     writes.queries().physical(Query { subplans: vec![], root: Plan::new(Node::Scan(table_info(table).scan(columns))), output })
 }

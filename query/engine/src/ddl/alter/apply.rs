@@ -12,22 +12,12 @@ use crate::ddl::schema::SchemaTransaction;
 use crate::names::{kinds, same_name};
 use crate::{Result, existing};
 
-/// From this many rows on, a statement that blocks writes raises a warning.
-const NOTICEABLE_ROWS: u64 = 100_000;
-
 /// Why writes must wait while all rows are read, if they must.
 fn blocking_reason(scan: &Scan<'_>, draft: &Draft<'_>) -> Option<&'static str> {
-    let is_numbered = |at: usize| draft.columns[at].computed && matches!(draft.def.computed(at), Some(Computed::Numbered { .. }));
     if !scan.writes.store().scans_bitmaps() {
-        Some("not all nodes are upgraded")
-    } else if (0..draft.columns.len()).any(is_numbered) {
-        // A row that a merge moves would be numbered again, and leave a gap.
-        Some("it numbers the existing rows")
-    } else if rebuild::with_source_column(draft).is_none() {
-        Some("the table has too many columns")
-    } else {
-        None
+        return Some("not all nodes are upgraded");
     }
+    rebuild::with_source_column(draft).is_none().then_some("the table has too many columns")
 }
 
 /// Prepares a change of a table that is open to writers. It is locked afterwards if the change depends on its rows.
@@ -39,13 +29,16 @@ pub(super) fn prepare(transaction: &mut SchemaTransaction<'_>, scan: &Scan<'_>, 
     scan.writes.store().deployment().check_read(&scan.table.name)?;
     transaction.check_dependents(scan.table, &draft.def)?;
     let reason = blocking_reason(scan, &draft);
-    if let Some(reason) = reason.filter(|_| scan.writes.store().row_count(&scan.table.name) >= Some(NOTICEABLE_ROWS)) {
-        scan.writes.cx().diagnostics.warn(format!("writes to the table waited for this statement because {reason}"));
-    }
     if scan.table.is_temporary() || reason.is_some() {
+        if let Some(reason) = reason.filter(|_| !scan.table.is_temporary()) {
+            scan.writes.cx().diagnostics.warn(format!("writes to the table wait for this statement because {reason}"));
+        }
         let table = &transaction.lock(scan.table, TableState::Locked)?;
+        transaction.lift_barrier();
         return prepare_locked(transaction, &Scan { table, ..*scan }, draft);
     }
+    // The other sequences start after the largest value, which is known only under the lock.
+    change_sequences(transaction, scan, &mut draft, |column| column.computed)?;
     for column in draft.columns.iter().filter(|column| column.restarted.is_some()) {
         draft.rebuilds |= repeats_values(scan, column, first_value(scan, &draft, column)?)?;
     }
@@ -68,7 +61,7 @@ pub(super) fn prepare_locked(transaction: &mut SchemaTransaction<'_>, scan: &Sca
 
 /// `rebuilt` is the staged table of an online rebuild.
 fn finish(transaction: &mut SchemaTransaction<'_>, scan: &Scan<'_>, mut draft: Draft<'_>, rebuilt: Option<&str>) -> Result<()> {
-    change_sequences(transaction, scan, &mut draft)?;
+    change_sequences(transaction, scan, &mut draft, |_| true)?;
     if let Some(staged) = rebuilt {
         let staged = existing(scan.writes.store(), staged).map_err(|_| scan.restart())?;
         transaction.publish_as(rebuild::published(&draft, &staged)?, scan.table);
@@ -81,13 +74,19 @@ fn finish(transaction: &mut SchemaTransaction<'_>, scan: &Scan<'_>, mut draft: D
     Ok(())
 }
 
-fn change_sequences(transaction: &mut SchemaTransaction<'_>, scan: &Scan<'_>, draft: &mut Draft<'_>) -> Result<()> {
-    for sequence in &draft.dropped_sequences {
+/// Drops sequences, and creates those of the columns that are due. The draft keeps only the work that remains.
+fn change_sequences(
+    transaction: &mut SchemaTransaction<'_>,
+    scan: &Scan<'_>,
+    draft: &mut Draft<'_>,
+    is_due: fn(&Source) -> bool,
+) -> Result<()> {
+    for sequence in &std::mem::take(&mut draft.dropped_sequences) {
         if !kinds::sequences_of(&draft.def).any(|used| same_name(used, sequence)) {
             transaction.drop_owned_sequence(scan.table, sequence)?;
         }
     }
-    for (ordinal, column) in draft.columns.iter().enumerate() {
+    for (ordinal, column) in draft.columns.iter().enumerate().filter(|(_, column)| is_due(column)) {
         let (Some(options), Some(&Computed::Numbered { zero, .. })) = (&column.sequence, draft.def.computed(ordinal)) else {
             continue;
         };
@@ -99,6 +98,7 @@ fn change_sequences(transaction: &mut SchemaTransaction<'_>, scan: &Scan<'_>, dr
         let sequence = transaction.stage_sequence(&draft.def, ordinal, &options)?;
         draft.def = draft.def.clone().with_computed(ordinal, Some(Computed::Numbered { sequence, zero }));
     }
+    draft.columns.iter_mut().filter(|column| is_due(column)).for_each(|column| column.sequence = None);
     Ok(())
 }
 

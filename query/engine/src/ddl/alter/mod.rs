@@ -9,6 +9,7 @@ pub(super) mod counter;
 mod draft;
 mod keys;
 mod rebuild;
+mod recycled_ids;
 mod rounds;
 pub(super) mod scan;
 mod storage_keys;

@@ -1,21 +1,24 @@
 //! Copies the rows of a table, in their new form, into a staged table.
 //!
 //! For an online rebuild, the staged table has an extra column with the address of each row's source. Later rounds find outdated copies
-//! by it, and the commit drops it from the definition.
+//! by it, and the commit drops it from the definition. On a cluster the leaves copy the rows, unless the write plan must run in the session.
 
+use std::cell::RefCell;
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef};
 use stoa_columnstore::{AlterTable, BitmapIndex, ColumnDef, RowNames, TableDef};
-use stoa_error::Cause;
+use stoa_error::{Cause, FailureKind};
+use stoa_exec::write::id_columns;
 use stoa_exec::write::internal::Piece;
 use stoa_plan::names::LocalName;
-use stoa_plan::{DataType, Literal, Value};
+use stoa_plan::{DataType, Literal, Query, Value};
 use stoa_sql::internal::without_session_functions;
 use stoa_sql::{Catalog, RowSelection, RowValue};
 
 use super::addresses::{self, Copies};
 use super::draft::{Draft, Source};
+use super::recycled_ids::{FreeIds, RecyclingHost};
 use super::rounds::{Delta, Job, Round};
 use super::scan::{Scan, has_nulls};
 use crate::names::view::table_info;
@@ -24,9 +27,10 @@ use crate::write_plan::{self, WritePlan};
 use crate::writes::Writes;
 use crate::writes::compile::compile_insert;
 use crate::writes::host::SessionHost;
+use crate::writes::leaf_write::LeafWrite;
 use crate::writes::streamed::Take;
 use crate::writes::target::table_batch;
-use crate::{Error, Result, existing};
+use crate::{Error, Result, Transaction, existing};
 
 /// See the module.
 pub(super) struct Rebuild<'a> {
@@ -37,6 +41,8 @@ pub(super) struct Rebuild<'a> {
     not_null: Vec<usize>,
     /// `None` without the extra column.
     copies: Option<Copies>,
+    /// The pending rules with the extra column, and the query of the other columns. `None` if leaves cannot copy the rows.
+    on_leaves: Option<(TableDef, Query)>,
 }
 
 /// The staged definition of an online rebuild; `None` if the table has no room for another column.
@@ -48,8 +54,11 @@ pub(super) fn with_source_column(draft: &Draft<'_>) -> Option<TableDef> {
         bitmap_index: BitmapIndex::None,
         sql_type: "BIGINT UNSIGNED".to_owned(),
     };
-    // New sequences are created under the lock, when the largest values are known.
-    let def = new_sequences(draft).fold(draft.def.clone(), |def, ordinal| def.with_computed(ordinal, None));
+    let def = kept_ids(draft).fold(draft.def.clone(), |def, ordinal| def.with_computed(ordinal, None));
+    with_column(&def, column)
+}
+
+fn with_column(def: &TableDef, column: ColumnDef) -> Option<TableDef> {
     def.altered(&AlterTable::AddColumn { column, default: None, computed: None }).ok()
 }
 
@@ -57,11 +66,12 @@ pub(super) fn with_source_column(draft: &Draft<'_>) -> Option<TableDef> {
 pub(super) fn published(draft: &Draft<'_>, staged: &TableDef) -> Result<TableDef> {
     let Some(extra) = staged.columns.get(draft.columns.len()) else { return Ok(staged.clone()) };
     let def = staged.altered(&AlterTable::DropColumn(extra.name.clone()))?;
-    Ok(new_sequences(draft).fold(def, |def, ordinal| def.with_computed(ordinal, draft.def.computed(ordinal).cloned())))
+    Ok(kept_ids(draft).fold(def, |def, ordinal| def.with_computed(ordinal, draft.def.computed(ordinal).cloned())))
 }
 
-fn new_sequences(draft: &Draft<'_>) -> impl Iterator<Item = usize> {
-    (0..draft.columns.len()).filter(|ordinal| draft.columns[*ordinal].sequence.is_some())
+/// The auto-increment columns whose values are copied. Their sequences may not exist before the commit.
+fn kept_ids(draft: &Draft<'_>) -> impl Iterator<Item = usize> {
+    id_columns(&draft.def).filter(|ordinal| !draft.columns[*ordinal].computed)
 }
 
 impl<'a> Rebuild<'a> {
@@ -78,20 +88,26 @@ impl<'a> Rebuild<'a> {
         }
         let converted = output.iter().copied().enumerate().filter(|(_, slot)| *slot >= scan.table.columns.len());
         expressions::declare_columns(&mut query, &draft.def, converted);
+        let rows = scan.plan(&query, RowSelection::All, &output)?;
+        let extra = staged.columns.get(draft.columns.len());
+        // Only the session can recycle generated values.
+        let on_leaves = extra.filter(|_| writes.store().has_leaf_writes() && id_columns(&pending).next().is_none());
+        let on_leaves = on_leaves.and_then(|column| Some((with_column(&pending, column.clone())?, rows.clone())));
         let not_null: Vec<usize> = draft.new_not_null().filter(|ordinal| pending.computed(*ordinal).is_none()).collect();
         not_null.iter().for_each(|ordinal| pending.columns[*ordinal].nullable = true);
-        let plan = compile_insert(writes.queries(), Arc::new(pending), scan.plan(&query, RowSelection::All, &output)?, &[])?;
-        let copies = (staged.columns.len() > draft.columns.len()).then(|| Copies::plan(writes, &staged)).transpose()?;
-        Ok(Rebuild { draft, staged, plan, not_null, copies })
+        let plan = compile_insert(writes.queries(), Arc::new(pending), rows, &[])?;
+        let copies = extra.map(|_| Copies::plan(writes, &staged)).transpose()?;
+        Ok(Rebuild { draft, staged, plan, not_null, copies, on_leaves })
     }
 
     /// Passes the added rows of a round through the write plan.
-    fn convert(&self, round: &Round<'_>, take: &mut Take<'_>) -> Result<()> {
+    fn convert(&self, round: &Round<'_>, free: FreeIds, take: &mut Take<'_>) -> Result<()> {
         let Scan { writes, table, cancel } = *round.scan;
         let write_plan::Source::Query(query) = &self.plan.source else {
             return Err(Error::Invalid("the write plan has no query".into()));
         };
-        let host = SessionHost { writes, def: self.plan.def(), values: &[], ctx: &writes.store().write_context(cancel) };
+        let session = SessionHost { writes, def: self.plan.def(), values: &[], ctx: &writes.store().write_context(cancel) };
+        let host = RecyclingHost { session, free: RefCell::new(free) };
         let (mut names, mut count) = (RowNames::default(), 0);
         round.read(query.plan(), &mut |batch| {
             cancel.check()?;
@@ -117,38 +133,66 @@ impl<'a> Rebuild<'a> {
         Err(Error::Known(Cause::NullValue, format!("table '{}': {what}", def.name)))
     }
 
-    /// Deletes the outdated copies, which frees their unique keys. With `inserts`, the same transaction adds the new ones.
-    fn update(&self, round: &Round<'_>, delta: &Delta, inserts: bool) -> Result<()> {
-        let (Scan { writes, table, cancel }, name) = (*round.scan, &self.staged.name);
-        let mut transaction = addresses::snapshot(writes, name)?;
-        if let Some(copies) = self.copies.as_ref().filter(|_| !delta.removed.is_empty()) {
-            let outdated = copies.find(&*transaction, &self.staged, &delta.removed, cancel)?;
-            check_count(table, outdated.len(), delta.removed.len())?;
-            transaction.delete_set(name, &outdated)?;
+    /// Deletes the outdated copies, which frees their unique keys and generated values.
+    fn delete_outdated(&self, scan: &Scan<'_>, delta: &Delta, transaction: &mut dyn Transaction) -> Result<FreeIds> {
+        let Some(copies) = self.copies.as_ref().filter(|_| !delta.removed.is_empty()) else { return Ok(FreeIds::new()) };
+        let (outdated, free) = copies.find(transaction, &self.staged, &delta.removed, scan.cancel)?;
+        check_count(scan.table, outdated.len(), delta.removed.len())?;
+        transaction.delete_set(&self.staged.name, &outdated)?;
+        Ok(free)
+    }
+
+    /// Has the leaves apply a round in the transaction of its snapshot. False if they cannot.
+    fn copy_on_leaves(&self, scan: &Scan<'_>, delta: &Delta) -> Result<bool> {
+        let (Scan { writes, table, cancel }, Some((def, rows))) = (*scan, &self.on_leaves) else { return Ok(false) };
+        let inserts: Option<Vec<_>> = delta.restricted(rows, table).map(|rows| LeafWrite::insert(writes, def, &rows)).collect();
+        let Some(inserts) = inserts else { return Ok(false) };
+        let (transaction, is_only) = (&mut **delta.snapshot.borrow_mut(), inserts.len() == 1 && delta.removed.is_empty());
+        self.delete_outdated(scan, delta, transaction)?;
+        let session = SessionHost { writes, def, values: &[], ctx: &writes.store().write_context(cancel) };
+        let (progress, mut count) = (delta.report(writes, None), 0);
+        for insert in inserts {
+            match insert.insert_in(&session, transaction, is_only, &progress) {
+                Ok(Some(rows)) => count += rows,
+                Ok(None) => return Ok(false),
+                // The session finds the bad row again, and describes it as a data directory does.
+                Err(error) if matches!(error.kind(), FailureKind::User | FailureKind::DuplicateKey) => return Ok(false),
+                Err(error) => return Err(error),
+            }
         }
-        if inserts {
-            self.convert(round, &mut |rows| transaction.insert(name, &rows).map(drop))?;
+        check_count(table, count, delta.added)?;
+        delta.has_writes.set(true);
+        Ok(true)
+    }
+
+    /// Applies a round with the write plan in the session. Few rows share the transaction that deletes the outdated copies.
+    fn copy_in_session(&self, round: &Round<'_>) -> Result<()> {
+        let (Scan { writes, cancel, .. }, name) = (*round.scan, &self.staged.name);
+        let is_small = |delta: &Delta| delta.earlier > 0 && delta.added < writes.store().insert_rows() as u64;
+        let mut free = FreeIds::new();
+        if let Some(delta) = round.delta.filter(|delta| is_small(delta) || !delta.removed.is_empty()) {
+            let mut transaction = addresses::snapshot(writes, name)?;
+            free = self.delete_outdated(round.scan, delta, &mut *transaction)?;
+            if is_small(delta) {
+                self.convert(round, free, &mut |rows| transaction.insert(name, &rows).map(drop))?;
+                return transaction.commit(cancel);
+            }
+            transaction.commit(cancel)?;
+            delta.is_removal_done.set(true);
         }
-        transaction.commit(cancel)?;
-        delta.is_removal_done.set(true);
-        Ok(())
+        let mut load = writes.store().rows(name)?;
+        load.set_cancel_token(cancel);
+        self.convert(round, free, &mut |rows| load.push(&rows))?;
+        load.finish().map(drop)
     }
 }
 
 impl Job for Rebuild<'_> {
     fn apply(&self, round: &Round<'_>) -> Result<()> {
-        let store = round.scan.writes.store();
         match round.delta {
-            Some(delta) if delta.earlier > 0 && delta.added < store.insert_rows() as u64 => {
-                return self.update(round, delta, true);
-            }
-            Some(delta) if !delta.removed.is_empty() => self.update(round, delta, false)?,
-            _ => {}
+            Some(delta) if self.copy_on_leaves(round.scan, delta)? => Ok(()),
+            _ => self.copy_in_session(round),
         }
-        let mut load = store.rows(&self.staged.name)?;
-        load.set_cancel_token(round.scan.cancel);
-        self.convert(round, &mut |rows| load.push(&rows))?;
-        load.finish().map(drop)
     }
 
     fn staged(&self) -> Option<&TableDef> {

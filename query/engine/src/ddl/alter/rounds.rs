@@ -4,10 +4,11 @@
 //! the previous round. An update, a flush and a merge all appear as removed and added rows, so every round ends in the state of its
 //! snapshot. The first round adds all rows, and only the last one runs while the table is locked.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Instant;
 
 use arrow::array::RecordBatch;
 use stoa_columnstore::{RowSet, TableDef, TableState};
@@ -17,6 +18,7 @@ use stoa_plan::Query;
 use super::addresses::{self, LiveRows};
 use super::scan::Scan;
 use crate::ddl::schema::SchemaTransaction;
+use crate::writes::Writes;
 use crate::writes::streamed::{self, Take};
 use crate::{Error, Result, Transaction};
 
@@ -51,7 +53,9 @@ pub(super) struct Round<'a> {
 
 /// The changes since the previous round.
 pub(super) struct Delta {
-    snapshot: Box<dyn Transaction>,
+    pub snapshot: RefCell<Box<dyn Transaction>>,
+    /// The job has written its result in `snapshot`, which the round commits.
+    pub has_writes: Cell<bool>,
     pub removed: RowSet,
     /// The job has committed the removal, even if the round then fails.
     pub is_removal_done: Cell<bool>,
@@ -60,8 +64,27 @@ pub(super) struct Delta {
     ranges: Vec<RangeInclusive<u64>>,
     /// The rows that earlier rounds added.
     pub earlier: u64,
-    /// The job takes every row. That is its progress, since the scan runs ahead of it.
+    /// The job takes every row that it reads. That is its progress, since the scan runs ahead of it.
     takes_rows: bool,
+}
+
+impl Delta {
+    /// Queries that together read the added rows. Their address is an extra last column.
+    pub fn restricted(&self, plan: &Query, table: &TableDef) -> impl Iterator<Item = Query> {
+        self.ranges.chunks(SCAN_RANGES).map(move |ranges| addresses::within(plan, table, ranges))
+    }
+
+    /// Makes the statement report the progress of a scan of the added rows, or else the number that was `taken`.
+    pub fn report(&self, writes: &Writes, taken: Option<Arc<AtomicU64>>) -> Progress {
+        let (Delta { earlier, added, .. }, morsels) = (self, Progress::default());
+        let (earlier, added, scanned) = (*earlier, *added, morsels.clone());
+        writes.cx().progress().follow(Arc::new(move || {
+            let (done, total) = scanned.now();
+            let done = taken.as_ref().map_or(added.saturating_mul(done) / total.max(1), |rows| rows.load(Ordering::Relaxed));
+            (earlier + done.min(added), earlier + added)
+        }));
+        morsels
+    }
 }
 
 impl Round<'_> {
@@ -69,22 +92,14 @@ impl Round<'_> {
     pub fn read(&self, plan: &Query, take: &mut Take<'_>) -> Result<()> {
         let Scan { writes, table, cancel } = *self.scan;
         let Some(delta) = self.delta else { return streamed::each(|sink| writes.run_committed(plan, cancel, sink), take)? };
-        let Delta { earlier, added, takes_rows, .. } = *delta;
-        let (morsels, taken) = (Progress::default(), Arc::new(AtomicU64::new(0)));
-        let (scanned, rows) = (morsels.clone(), taken.clone());
-        writes.cx().progress().follow(Arc::new(move || {
-            let (done, total) = scanned.now();
-            let done = if takes_rows { rows.load(Ordering::Relaxed) } else { added.saturating_mul(done) / total.max(1) };
-            (earlier + done.min(added), earlier + added)
-        }));
+        let (taken, snapshot) = (Arc::new(AtomicU64::new(0)), delta.snapshot.borrow());
+        let morsels = delta.report(writes, delta.takes_rows.then(|| taken.clone()));
         let mut count = |batch: RecordBatch| {
             taken.fetch_add(batch.num_rows() as u64, Ordering::Relaxed);
             take(batch)
         };
-        delta.ranges.chunks(SCAN_RANGES).try_for_each(|ranges| {
-            let plan = addresses::within(plan, table, ranges);
-            streamed::each(|sink| delta.snapshot.stream(&plan, cancel, &morsels, sink), &mut count)?
-        })
+        let mut plans = delta.restricted(plan, table);
+        plans.try_for_each(|plan| streamed::each(|sink| snapshot.stream(&plan, cancel, &morsels, sink), &mut count)?)
     }
 }
 
@@ -144,8 +159,10 @@ struct Rounds<'a> {
 impl Rounds<'_> {
     /// Returns the number of changed rows, and processes them unless it exceeds `limit`.
     fn run(&mut self, scan: &Scan<'_>, limit: u64) -> Result<u64> {
-        let job = self.job;
-        scan.retrying(job.staged(), || self.attempt(scan, limit))
+        let (job, began) = (self.job, Instant::now());
+        let changes = scan.retrying(job.staged(), || self.attempt(scan, limit))?;
+        tracing::debug!(table = scan.table.name, changes, is_locked = scan.table.is_locked(), time = ?began.elapsed(), "ALTER TABLE round");
+        Ok(changes)
     }
 
     /// `None` if the earlier rounds are void.
@@ -167,10 +184,14 @@ impl Rounds<'_> {
         }
         let kept = self.seen.without(&removed);
         let (ranges, added, takes_rows) = (added.ranges_between(&kept), added.len(), self.job.staged().is_some());
-        let delta =
-            Delta { snapshot, removed, is_removal_done: Cell::new(false), added, ranges, earlier: self.added, takes_rows };
-        match self.job.apply(&Round { scan, delta: Some(&delta) }) {
-            _ if delta.snapshot.address_epoch() != self.epoch => Ok(None),
+        let (snapshot, (has_writes, is_removal_done)) = (RefCell::new(snapshot), Default::default());
+        let delta = Delta { snapshot, has_writes, removed, is_removal_done, added, ranges, earlier: self.added, takes_rows };
+        let applied = self.job.apply(&Round { scan, delta: Some(&delta) });
+        let snapshot = delta.snapshot.into_inner();
+        if snapshot.address_epoch() != self.epoch {
+            return Ok(None);
+        }
+        match applied.and_then(|()| if delta.has_writes.get() { snapshot.commit(cancel) } else { Ok(()) }) {
             Ok(()) => {
                 (self.seen, self.added) = (live, self.added + added);
                 let done = self.added;

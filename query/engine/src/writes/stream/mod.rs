@@ -2,6 +2,7 @@
 //!
 //! A batch has all columns of the table, in any types. One of the Arrow type Null has no values, and gets its computed default.
 
+mod carried;
 #[cfg(test)]
 mod tests;
 
@@ -10,6 +11,7 @@ use std::cell::RefCell;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch, new_null_array};
+use stoa_columnstore::internal::carries_over;
 use stoa_columnstore::{Computed, RowNames, TableDef};
 use stoa_error::Cause;
 use stoa_exec::write::internal::{Operator, Piece, Reports};
@@ -18,11 +20,13 @@ use stoa_plan::write::DistributedWrite;
 use stoa_sql::OnDuplicate;
 use stoa_sql::internal::CastRules;
 
+use self::carried::Carried;
 use super::Writes;
 use super::compile::compile_stream;
 use super::host::SessionHost;
 use super::target::{Located, Origins, Target, check_same, table_batch};
 use crate::stored_values::assigned_rows;
+use crate::table_locks::Admission;
 use crate::transaction::idle::Busy;
 use crate::transaction::lock_waits::within;
 use crate::write_plan::WritePlan;
@@ -48,6 +52,8 @@ pub(crate) struct WriteStream {
     staged: Option<Operator>,
     /// Set if it belongs to the session's transaction, which is not idle meanwhile.
     busy: Option<Busy<'static>>,
+    /// Makes ALTER TABLE wait for it.
+    admission: Admission,
     /// The position of the next row.
     file: String,
     names: RowNames,
@@ -57,7 +63,9 @@ pub(crate) struct WriteStream {
 impl WriteStream {
     /// A stream whose rows wait for [`WriteStream::apply`]. The caller has checked that the session may write to the table.
     pub fn staged(writes: &Writes, def: Arc<TableDef>, on_duplicate: OnDuplicate, cancel: &CancelToken) -> WriteStream {
+        let scope = writes.transactions().locks().lock_scope(&def.name);
         WriteStream {
+            admission: writes.store().table_locks().register_load(writes.cx().activity.key(), scope),
             writes: writes.clone(),
             def,
             on_duplicate,
@@ -97,11 +105,17 @@ impl WriteStream {
     /// Writes the staged rows in a transaction of the caller, who rolls it back after an error and may then call this again.
     /// Returns the number of inserted and replaced rows.
     pub fn apply(&mut self, transaction: &mut dyn Transaction) -> Result<u64> {
+        self.admission.note_activity(true);
         let WriteStream { writes, def, ctx, staged, origins, .. } = self;
-        check_same(transaction, def)?;
+        let later = transaction.table(&def.name).filter(|seen| carries_over(seen, def));
+        check_same(transaction, later.as_ref().unwrap_or(def))?;
         let Some(operator) = staged else { return Ok(0) };
         let host = SessionHost { writes, def, values: &[], ctx };
-        let counts = operator.apply(&mut Located(Target { transaction, def }, origins), &host, &mut |_, _| Ok(()))?;
+        let mut target = Located(Target { transaction, def: later.as_ref().unwrap_or(def) }, origins);
+        let counts = match later {
+            Some(_) => operator.apply(&mut Carried { target, earlier: def }, &host, &mut |_, _| Ok(())),
+            None => operator.apply(&mut target, &host, &mut |_, _| Ok(())),
+        }?;
         Ok(counts.inserted + counts.updated)
     }
 
@@ -131,6 +145,32 @@ impl WriteStream {
         if self.load.is_some() { Ok(rows) } else { rows.map(|rows| plan.program.conform(&rows)).transpose() }
     }
 
+    fn take(&mut self, batch: &RecordBatch) -> Result<()> {
+        self.ctx.cancel.check()?;
+        let (given, wanted) = (batch.num_columns(), self.def.columns.len());
+        if given != wanted {
+            let what = format!("table '{}' has {wanted} columns, but {given} were given", self.def.name);
+            return Err(Error::Known(Cause::ValueCount, what));
+        }
+        let plan = self.plan_for(batch)?;
+        if let Some(rows) = self.complete(&plan, batch)? {
+            self.origins.push(&self.file, rows.names, rows.rows());
+            if let Some(load) = &mut self.load {
+                let rows = table_batch(&self.def, rows.columns)?;
+                load.push(&rows)?;
+                // Few loads need their copy, so this is no error.
+                if let Some(Err(error)) = self.copy.as_mut().map(|copy| copy.push(&rows)) {
+                    tracing::debug!(%error, "a load could not keep a copy of its rows, and will not wait for locks");
+                    self.copy = None;
+                }
+            } else {
+                self.stage(&plan, &rows.columns)?;
+            }
+        }
+        self.names.first = self.names.first.saturating_add(batch.num_rows() as u64);
+        Ok(())
+    }
+
     fn stage(&mut self, plan: &WritePlan, rows: &[ArrayRef]) -> Result<()> {
         let open = || Operator::new(plan.program.clone(), Reports::default(), self.ctx.clone());
         Ok(self.staged.get_or_insert_with(open).stage(0, 0, rows)?)
@@ -157,29 +197,10 @@ impl Rows for WriteStream {
     }
 
     fn push(&mut self, batch: &RecordBatch) -> Result<()> {
-        self.ctx.cancel.check()?;
-        let (given, wanted) = (batch.num_columns(), self.def.columns.len());
-        if given != wanted {
-            let what = format!("table '{}' has {wanted} columns, but {given} were given", self.def.name);
-            return Err(Error::Known(Cause::ValueCount, what));
-        }
-        let plan = self.plan_for(batch)?;
-        if let Some(rows) = self.complete(&plan, batch)? {
-            self.origins.push(&self.file, rows.names, rows.rows());
-            if let Some(load) = &mut self.load {
-                let rows = table_batch(&self.def, rows.columns)?;
-                load.push(&rows)?;
-                // Few loads need their copy, so this is no error.
-                if let Some(Err(error)) = self.copy.as_mut().map(|copy| copy.push(&rows)) {
-                    tracing::debug!(%error, "a load could not keep a copy of its rows, and will not wait for locks");
-                    self.copy = None;
-                }
-            } else {
-                self.stage(&plan, &rows.columns)?;
-            }
-        }
-        self.names.first = self.names.first.saturating_add(batch.num_rows() as u64);
-        Ok(())
+        self.admission.note_activity(true);
+        let taken = self.take(batch);
+        self.admission.note_activity(false);
+        taken
     }
 
     /// The operator on the leaves has the stages of the plan.
@@ -191,10 +212,12 @@ impl Rows for WriteStream {
         cancel: &CancelToken,
         progress: &Progress,
     ) -> Result<bool> {
+        self.admission.note_activity(true);
         self.load.as_mut().map_or(Ok(false), |load| load.write_on_leaves(write, session, files, cancel, progress))
     }
 
     fn finish(mut self: Box<Self>) -> Result<u64> {
+        self.admission.note_activity(true);
         let writes = self.writes.clone();
         if let Some(load) = self.load.take() {
             let (mut copy, plan) = match (load.finish(), self.copy.take(), self.plans.pop()) {
