@@ -134,16 +134,15 @@ impl Transaction {
     /// Makes attempts to log the changes, given the inserted rows.
     fn end_with<T>(&mut self, mode: &CommitMode, attempt: impl Fn(&Transaction, &[Change]) -> Result<T>) -> Result<T> {
         loop {
-            if self.has_orphans() {
-                self.rewrite_orphans()?;
-            }
             match self.end_as_written(mode, &attempt) {
-                Err(Error::Conflict(_)) if self.has_orphans() => {}
+                Err(error) if self.follow_after(&error) => {}
+                Err(Error::Conflict(_)) if self.has_orphans() => self.rewrite_orphans()?,
                 ended => return ended,
             }
         }
     }
 
+    /// The same with the definitions and segments that the changes have now.
     fn end_as_written<T>(&mut self, mode: &CommitMode, attempt: impl Fn(&Transaction, &[Change]) -> Result<T>) -> Result<T> {
         let inserted = self.inserted()?;
         staging::wait(&self.database, added_files(&inserted).chain(self.loads.iter().flat_map(Load::segments)))?;
