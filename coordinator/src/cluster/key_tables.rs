@@ -7,8 +7,9 @@ use std::sync::Arc;
 use stoa_columnstore::internal::{GlobalKey, global_keys, has_global_keys};
 use stoa_columnstore::{SchemaChange, TableDef};
 use stoa_engine::{Error, Result};
-use stoa_plan::names::has_reserved_character;
-use stoa_rpc::Failure;
+use stoa_error::internal::{ErrorDetail, Mention, Object};
+use stoa_plan::names::LocalName;
+use stoa_rpc::{Failure, FailureKind};
 
 use super::Database;
 
@@ -44,17 +45,25 @@ pub(super) fn follow(database: &Database, change: &SchemaChange) -> Result<Vec<S
     Err(Error::Invalid(format!("table '{}': a global key can be added only by rebuilding the table", change.name())))
 }
 
-/// The quoted name of the key table that a failure is about, and its owner.
-pub(super) fn named_in<'a>(database: &'a Database, failure: &Failure) -> Option<(String, &'a TableDef)> {
-    let owners = has_reserved_character(&failure.message).then(|| database.tables.values())?;
-    let mut names = owners.flat_map(|owner| global_keys(owner).map(move |key| (format!("'{}'", key.table_name()), &**owner)));
-    names.find(|(name, _)| failure.message.contains(name))
+/// Whether a failure is a duplicate in a key table.
+pub(super) fn is_duplicate_entry(failure: &Failure) -> bool {
+    let detail = (failure.kind == FailureKind::DuplicateKey).then(|| ErrorDetail::parse_duplicate(&failure.message)).flatten();
+    detail.and_then(|detail| detail.place.table).is_some_and(is_key_table)
 }
 
 /// Makes a failure name the owner instead of a key table.
-pub(super) fn attributed(database: &Database, mut failure: Failure) -> Failure {
-    if let Some((name, owner)) = named_in(database, &failure) {
-        failure.message = failure.message.replace(&name, &format!("'{}'", owner.name));
+pub(super) fn attributed(database: &Database, failure: Failure) -> Failure {
+    let renamed = || {
+        let Mention { name, .. } = Mention::parse(Object::Table, &failure.message).filter(|table| is_key_table(table.name))?;
+        let owner = database.tables.values().find(|owner| global_keys(owner).any(|key| key.table_name() == name))?;
+        Mention::renamed(Object::Table, &failure.message, &owner.name)
+    };
+    match renamed() {
+        Some(message) => Failure { message, ..failure },
+        None => failure,
     }
-    failure
+}
+
+fn is_key_table(name: &str) -> bool {
+    matches!(LocalName::decode(name), LocalName::GlobalKey(_))
 }

@@ -44,6 +44,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     (
         "coordinator",
         &[
+            "error",
             "replication",
             "admin",
             "columnstore",

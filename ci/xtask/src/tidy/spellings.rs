@@ -56,8 +56,6 @@ const CODECS: [Codec; 7] = [
             "io/ingest/src/format/json/framing.rs",
             // This edits the row of an error from a partition.
             "query/engine/src/writes/target.rs",
-            // This replaces the name of a key table, which errors of any form can have.
-            "coordinator/src/cluster/key_tables.rs",
         ],
     },
 ];

@@ -171,11 +171,9 @@ impl Participants {
         let mut failures = vec![];
         let all = results.filter_map(|(address, result)| result.map_err(|e| failures.push((address, e))).ok()).collect();
         // A row that repeats several keys is reported for the primary key, wherever the others are.
-        let is_secondary = |failure: &Failure| {
-            failure.kind == FailureKind::DuplicateKey && key_tables::named_in(&self.database, failure).is_some()
-        };
-        let first =
-            failures.into_iter().min_by_key(|(address, failure)| (!is_in_doubt(failure), is_secondary(failure), *address));
+        let first = failures
+            .into_iter()
+            .min_by_key(|(address, failure)| (!is_in_doubt(failure), key_tables::is_duplicate_entry(failure), *address));
         first.map_or(Ok(all), |(address, failure)| Err(self.note_conflict(address, failure)))
     }
 
