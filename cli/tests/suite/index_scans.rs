@@ -183,11 +183,28 @@ fn few_join_keys_probe_an_index_instead_of_building_a_filtered_scan() {
         sql("CREATE TABLE keyed (a INT, x INT, KEY by_a (a)); CREATE TABLE plain (a INT, x INT); CREATE TABLE few (a INT)");
         compare(sql, "INSERT INTO $t SELECT i * 7919 % 60013, i * 31 % 60013 FROM generate_series(1, 60000) g(i)");
         sql("INSERT INTO few SELECT i * 7919 % 60013 FROM generate_series(1, 12) g(i); OPTIMIZE TABLE keyed FLUSH");
-        let query = "SELECT * FROM few JOIN $t t ON t.a = few.a AND x = 31";
-        let plan = sql(&format!("EXPLAIN ANALYZE {}", query.replace("$t", "keyed"))).concat();
+        for query in [
+            "SELECT * FROM few JOIN $t t ON t.a = few.a AND x = 31",
+            "SELECT * FROM few LEFT JOIN $t t ON t.a = few.a AND x = 31",
+            "SELECT * FROM few WHERE NOT EXISTS (SELECT 1 FROM $t t WHERE t.a = few.a AND x = 31)",
+        ] {
+            compare(sql, query);
+            let plan = sql(&format!("EXPLAIN ANALYZE {}", query.replace("$t", "keyed"))).concat();
+            assert!(plan.contains("searched index by_a"), "{plan}");
+        }
+    });
+}
+
+#[test]
+fn leaves_look_up_the_sparse_keys_of_an_outer_join() {
+    crate::ddl::embedded_and_on_leaves(|session| {
+        let sql = |sql: &str| crate::ddl::ok(session, sql).join(" ");
+        sql("CREATE TABLE keyed (x INT, a BIGINT, KEY by_a (a)); CREATE TABLE few (n INT, a BIGINT)");
+        sql("INSERT INTO keyed SELECT i * 31 % 60013, i * 7919 % 60013 * 1000003 FROM generate_series(1, 60000) g(i)");
+        sql("INSERT INTO few SELECT i, i * 7919 % 60013 * 1000003 FROM generate_series(1, 12) g(i); OPTIMIZE TABLE keyed FLUSH");
+        let query = "SELECT count(*), sum(x) FROM few LEFT JOIN keyed t ON t.a = few.a AND x = 62";
+        assert_eq!(sql(query), "12,62");
+        let plan = sql(&format!("EXPLAIN ANALYZE {query}"));
         assert!(plan.contains("searched index by_a"), "{plan}");
-        compare(sql, query);
-        compare(sql, "SELECT * FROM few LEFT JOIN $t t ON t.a = few.a AND x = 31");
-        compare(sql, "SELECT * FROM few WHERE NOT EXISTS (SELECT 1 FROM $t t WHERE t.a = few.a AND x = 31)");
     });
 }

@@ -30,6 +30,84 @@ fn like_patterns() {
 }
 
 #[test]
+fn pages_with_joins() {
+    embedded_and_on_leaves(|session| {
+        ok(session, "CREATE TABLE t (id INT PRIMARY KEY, n INT) AS SELECT i AS id, i // 2 AS n FROM range(100) r(i)");
+        let bounds = ["3", "48", "99"];
+        let page = |rest: &str| each(session, &format!("SELECT {rest} LIMIT 1"), &bounds);
+        assert_eq!(page("u.n FROM t LEFT JOIN t u ON u.id = t.n WHERE t.id > # ORDER BY t.id"), ("1 12".into(), 1));
+        assert_eq!(page("(SELECT count(*) FROM t u WHERE u.n = t.id) FROM t WHERE id > # ORDER BY id"), ("2 2".into(), 1));
+        // The bound decides the order of these joins.
+        assert_eq!(page("u.n FROM t JOIN t u ON u.id = t.n WHERE t.id > # ORDER BY t.id"), ("1 12".into(), 3));
+        assert_eq!(page("u.n FROM t LEFT JOIN t u ON u.id = t.n WHERE t.id > # ORDER BY u.n"), ("1 12".into(), 3));
+    });
+}
+
+const SHOP: &str = "
+    CREATE TABLE users (id BIGINT AUTO_INCREMENT PRIMARY KEY, email VARCHAR(80) COLLATE utf8mb4_general_ci NOT NULL UNIQUE, logins INT);
+    CREATE TABLE orders (id BIGINT AUTO_INCREMENT PRIMARY KEY, user_id BIGINT NOT NULL, total DECIMAL(10,2), due DATETIME NOT NULL,
+        code VARCHAR(16) COLLATE utf8mb4_general_ci, KEY by_user (user_id, due), KEY by_due (due), KEY by_code (code));
+    CREATE TABLE items (order_id BIGINT, line INT, product_id INT NOT NULL, PRIMARY KEY (order_id, line));
+    CREATE TABLE products (id INT PRIMARY KEY, sold INT);
+    INSERT INTO users SELECT i + 1, concat('u', i), 0 FROM range(900) r(i);
+    INSERT INTO orders (user_id, due, code) SELECT i + 1, '2020-01-01', concat('c', i) FROM range(900) r(i);
+    INSERT INTO items SELECT i DIV 4 + 1, i % 4, i + 1 FROM range(900) r(i);
+    INSERT INTO products SELECT i + 1, 0 FROM range(900) r(i)";
+
+/// Statements of an application, each with an index in its plan.
+const SHOP_STATEMENTS: [(&str, &str); 22] = [
+    ("SELECT * FROM orders WHERE id = #", "PRIMARY (id)"),
+    ("SELECT * FROM orders WHERE id = # AND due < NOW()", "PRIMARY (id)"),
+    ("SELECT * FROM users WHERE email = 'u#'", "email (email)"),
+    ("SELECT * FROM orders WHERE id IN (#, 1#, 2#) ORDER BY id", "PRIMARY (id)"),
+    ("SELECT line FROM items WHERE order_id = # ORDER BY line", "PRIMARY (order_id)"),
+    ("SELECT id FROM orders WHERE due BETWEEN '2020-01-01 00:00:#' AND '2020-01-01 00:01:#' ORDER BY id", "by_due (due)"),
+    ("SELECT id FROM orders WHERE code LIKE 'c#%' ORDER BY id", "by_code (code)"),
+    ("SELECT id FROM orders WHERE user_id = # ORDER BY due DESC LIMIT 5", "by_user (user_id, due) in descending"),
+    ("SELECT * FROM orders WHERE id > # ORDER BY id LIMIT 20", "PRIMARY (id) in ascending"),
+    ("SELECT * FROM orders WHERE due > '2020-01-01 00:00:#' ORDER BY due, id LIMIT 20", "by_due (due) in ascending"),
+    ("SELECT id FROM users WHERE email > 'u#' ORDER BY email LIMIT 20", "email (email) in ascending"),
+    ("SELECT total, email FROM orders o JOIN users u ON u.id = user_id WHERE o.id = #", "PRIMARY (id) by join keys"),
+    (
+        "SELECT o.id, line, sold FROM users u JOIN orders o ON user_id = u.id JOIN items ON order_id = o.id \
+         JOIN products p ON p.id = product_id WHERE email = 'u#' ORDER BY 1, 2",
+        "PRIMARY (order_id) by join keys",
+    ),
+    (
+        "SELECT o.id, email FROM orders o LEFT JOIN users u ON u.id = user_id WHERE o.id > # ORDER BY o.id LIMIT 2",
+        "PRIMARY (id) by join keys",
+    ),
+    (
+        "SELECT u.id, (SELECT count(*) FROM orders WHERE user_id = u.id) FROM users u WHERE u.id > # ORDER BY u.id LIMIT 2",
+        "by_user (user_id) by join keys",
+    ),
+    ("SELECT total FROM orders WHERE id = # FOR UPDATE", "PRIMARY (id)"),
+    (
+        "SELECT id FROM orders WHERE user_id = # ORDER BY due, id LIMIT 1 FOR UPDATE SKIP LOCKED",
+        "by_user (user_id, due) in ascending",
+    ),
+    ("UPDATE orders SET total = total + 1, due = NOW() WHERE id = #", "PRIMARY (id)"),
+    ("UPDATE users SET logins = logins + 1 WHERE id = #", "PRIMARY (id)"),
+    ("DELETE FROM items WHERE order_id = #", "PRIMARY (order_id)"),
+    ("INSERT INTO orders (user_id, code, due) VALUES (#, 'open', NOW())", ""),
+    ("INSERT INTO products VALUES (#, 1) ON DUPLICATE KEY UPDATE sold = sold + #", ""),
+];
+
+#[test]
+fn application_statements_have_one_plan_with_an_index() {
+    embedded_and_on_leaves(|session| {
+        ok(session, &format!("{MYSQL}{SHOP}"));
+        for (sql, index) in SHOP_STATEMENTS {
+            // The first inserts also compile the statements of their sequence.
+            each(session, &format!("{MYSQL}{sql}"), &["10", "11", "12", "13"]);
+            assert_eq!(each(session, &format!("{MYSQL}{sql}"), &["31", "59", "42"]).1, 0, "{sql}");
+            let plan = each(session, &format!("{MYSQL}EXPLAIN {sql}"), &["10"]).0;
+            assert!(plan.contains(index), "{sql}: {plan}");
+        }
+    });
+}
+
+#[test]
 fn assigned_values() {
     embedded_and_on_leaves(|session| {
         ok(session, "CREATE TABLE t (s TEXT, b BLOB, n INT, flag BOOL); INSERT INTO t (n) VALUES (0)");

@@ -103,7 +103,7 @@ impl Executor<'_> {
             let expression = self.compile(condition, &layout_of(inputs.iter().map(|at| read[*at])))?;
             reader.add_condition(expression, inputs);
         }
-        for (filter, id) in scan.runtime_filters.iter().filter(|(filter, _)| filter.collation().is_none()) {
+        for (filter, id) in &scan.runtime_filters {
             if let Some((keys, at)) = self.filter(scope, *filter).zip(read.iter().position(|column| column.field.id == *id)) {
                 reader.add_join_keys(at, &read[at].field, keys);
             }

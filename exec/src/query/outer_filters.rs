@@ -7,18 +7,18 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use stoa_columnstore::KeySet;
 use stoa_columnstore::predicate::KeyMembers;
+use stoa_columnstore::{Datum, KeySet, Predicate};
 use stoa_plan::distribute::FILTER_KEYS;
 use stoa_plan::optimizer::drop_unused_filters;
 use stoa_plan::{
-    ColumnId, DataType, ExchangeKind, Expr, Field, FilterId, Literal, Node, NodeId, Plan, Query, Subplan, SubplanKind,
+    Collation, ColumnId, DataType, ExchangeKind, Expr, Field, FilterId, Literal, Node, NodeId, Plan, Query, Subplan, SubplanKind,
 };
 use stoa_plan::{Value, Values};
 
 use crate::Result;
 use crate::context::held::{Held, rows};
-use crate::operators::join::runtime_filter::{FilterKeys, MOST_STRINGS, drops_probe_rows};
+use crate::operators::join::runtime_filter::{FilterKeys, MOST_LISTED, MOST_STRINGS, drops_probe_rows};
 use crate::query::executor::Executor;
 use crate::query::join::side_key;
 use crate::query::remote::Leaves;
@@ -27,6 +27,8 @@ use crate::query::remote::Leaves;
 const SMALL_FILTER_BYTES: usize = 1 << 20;
 /// Bytes of all larger ones that go with a fragment, at most.
 const MOST_FILTER_BYTES: usize = 32 << 20;
+/// Bytes of a bitmap that cost as much to send and read as one key in a list.
+const BYTES_PER_LISTED: usize = 1024;
 /// Strings of all run-time filters that go with a fragment, at most.
 const MOST_FILTER_STRINGS: usize = 30_000;
 /// Rows of a scan for each key of which leaves make a filter for it, at least.
@@ -52,6 +54,10 @@ pub(super) fn filter_sources(query: &Query) -> HashMap<FilterId, FilterSource> {
         if *kind != ExchangeKind::Gather && drops_probe_rows(join) {
             sources.extend(join.publishes.iter().filter_map(|(id, on)| {
                 let key = side_key(join.on.get(*on as usize)?, join.build);
+                // Leaves would not know the collation of received keys.
+                if join.filter_collation(*on).is_some() {
+                    return None;
+                }
                 // So many strings make no filter, and would be broadcast in vain.
                 if is_shuffle && key.data_type() == DataType::Utf8 && build.rows > MOST_STRINGS as f64 {
                     return None;
@@ -99,6 +105,10 @@ impl Leaves<'_> {
                 let mut fields = scan.columns.iter().chain(&scan.filter_columns).map(|column| &column.field);
                 let Some(field) = fields.find(|field| field.id == *column).filter(|_| !known.contains(id)) else { continue };
                 let keys = match exec.filter(&exec.once, *id) {
+                    Some(keys) if are_sparse(&keys, field.ty) => {
+                        scan.filters.extend(one_of_integers(field, &keys));
+                        None
+                    }
                     Some(FilterKeys::Integers(keys, _)) => {
                         let sent = sendable(&keys, node.rows, &mut room);
                         if !Arc::ptr_eq(&sent, &keys) {
@@ -107,9 +117,9 @@ impl Leaves<'_> {
                         filters.push((*id, sent));
                         Some(Node::Values(Values { fields: vec![field.clone()], rows: vec![] }))
                     }
-                    Some(FilterKeys::Strings(keys)) => {
+                    Some(FilterKeys::Strings(keys, collation)) => {
                         strings += keys.len();
-                        scan.filters.extend((strings <= MOST_FILTER_STRINGS).then(|| one_of(field, *id, &keys)));
+                        scan.filters.extend((strings <= MOST_FILTER_STRINGS).then(|| one_of(field, collation, &keys)));
                         None
                     }
                     None => self.source(*id, node.rows).and_then(|source| self.sent_keys(source, subplans)),
@@ -149,7 +159,7 @@ pub(super) fn publish_received(fragment: &Query, exec: &Executor<'_>) -> Result<
             let at = received.layout.position(*column)?;
             let keys =
                 received.batches.iter().map(|batch| Ok(batch.load()?.columns.swap_remove(at))).collect::<Result<Vec<_>>>()?;
-            if let Some(keys) = FilterKeys::of(&keys, field.ty)? {
+            if let Some(keys) = FilterKeys::of(&keys, field.ty, None)? {
                 exec.once.publish(*id, keys);
             }
         }
@@ -158,12 +168,33 @@ pub(super) fn publish_received(fragment: &Query, exec: &Executor<'_>) -> Result<
 }
 
 /// A filter of strings as a condition of the plan, which leaves of any version understand.
-fn one_of(column: &Field, filter: FilterId, keys: &[String]) -> Expr {
+fn one_of(column: &Field, collation: Option<Collation>, keys: &[String]) -> Expr {
     let literal = |key: &String| Expr::Literal(Literal { ty: column.ty, value: Value::Str(key.clone()) });
     // A list has at least one value, and a filter may let rows pass that have no match.
     let list = if keys.is_empty() { vec![literal(&String::new())] } else { keys.iter().map(literal).collect() };
-    let input = filter.collation().into_iter().fold(Expr::Column(column.id, column.ty), Expr::collation_key);
+    let input = collation.into_iter().fold(Expr::Column(column.id, column.ty), Expr::collation_key);
     Expr::InList { input: Box::new(input), list, negated: false }
+}
+
+/// Whether integer keys are better sent as a list. An index cannot look up a Bloom filter, and a bitmap grows with the range of its keys.
+fn are_sparse(keys: &FilterKeys, ty: DataType) -> bool {
+    let FilterKeys::Integers(set, listed) = keys else { return false };
+    let has_large_bitmap =
+        matches!(&set.members, KeyMembers::Bits(words) if size_of_val(&words[..]) > BYTES_PER_LISTED * set.len());
+    matches!(ty, DataType::Int32 | DataType::Int64 | DataType::Timestamp | DataType::Instant)
+        && (1..=MOST_LISTED).contains(&set.len())
+        && (listed.is_some() || has_large_bitmap)
+}
+
+/// Such keys as a condition of the plan.
+fn one_of_integers(column: &Field, keys: &FilterKeys) -> Option<Expr> {
+    let Predicate::In(keys) = keys.list()? else { return None };
+    let literal = |key: Datum| {
+        let Datum::Int(key) = key else { return None };
+        Some(Expr::Literal(Literal { ty: column.ty, value: Value::Int(key.try_into().ok()?) }))
+    };
+    let list = keys.into_iter().map(literal).collect::<Option<_>>()?;
+    Some(Expr::InList { input: Box::new(Expr::Column(column.id, column.ty)), list, negated: false })
 }
 
 /// The filter as it is sent to a scan of about so many rows: the range of its keys alone if their members are large, and have more bytes

@@ -10,7 +10,7 @@ use crate::query::executor::{Executor, Scope};
 
 impl Executor<'_> {
     pub fn scan_input<'s>(&'s self, plan: &Plan, scan: &'s Scan, scope: &Scope) -> Result<ScanInput<'s>> {
-        let published = |(id, column): &(FilterId, ColumnId)| self.filter(scope, *id).map(|keys| (*column, id.collation(), keys));
+        let published = |(id, column): &(FilterId, ColumnId)| self.filter(scope, *id).map(|keys| (*column, keys));
         Ok(ScanInput {
             table: self.storage.table(&scan.table)?,
             partition: scope.partition,

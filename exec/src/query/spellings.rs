@@ -4,13 +4,11 @@
 //! plans outlive snapshots. Nor can a leaf, which does not know the spellings of the others.
 
 use stoa_columnstore::internal::Alphabet;
+use stoa_plan::internal::COSTS;
 use stoa_plan::{Aggregate, AggregateCall, AggregateFunction, ColumnId, ExchangeKind, Expr, Node, NodeId, Phase, Plan, Query};
 
 use crate::query::Storage;
 use crate::query::required::Required;
-
-/// Checking so many rows in memory costs what one row of the aggregation saves.
-const CHECKED_PER_ROW: f64 = 4.0;
 
 /// The rewritten query and its changed aggregations; `None` if there are none.
 pub(super) fn group_by_bytes(query: &Query, storage: &dyn Storage) -> Option<(Query, Vec<NodeId>)> {
@@ -80,7 +78,7 @@ fn has_one_spelling(key: &Expr, input: &Plan, storage: &dyn Storage) -> Option<b
         }
     });
     let (table, ordinal) = source.filter(|(table, ordinal)| *ordinal < table.def.columns.len())?;
-    let (mut alphabet, mut budget) = (Alphabet::EMPTY, (input.rows * CHECKED_PER_ROW) as usize);
+    let (mut alphabet, mut budget) = (Alphabet::EMPTY, (input.rows * COSTS.checked_spellings_per_row) as usize);
     for unit in (0..table.partitions.len()).flat_map(|partition| table.scan_units(partition)) {
         budget = budget.checked_sub(if unit.segment.is_in_memory() { unit.segment.rows() } else { 0 })?;
         alphabet = alphabet.union(unit.segment.alphabet(ordinal, collation).ok()??);

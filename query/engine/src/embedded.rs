@@ -21,7 +21,7 @@ use stoa_exec::{
     Admission, AdmissionLimits, Answer, CancelToken, MemoryBudget, Profile, Progress, QueryContext, QueryResult, ResultSink,
     Settings, TemporarySpace,
 };
-use stoa_plan::distribute::{self, Net};
+use stoa_plan::distribute::Net;
 use stoa_plan::{Query, TableStatistics};
 use stoa_sql::Optimize;
 use tables::{Committed, WithFiles};
@@ -33,6 +33,7 @@ use crate::databases::{self, Names};
 use crate::ddl_locks::{DdlLocks, roll_back_abandoned_ddl, writable};
 use crate::recycle_bin::{DEFAULT_DROP_RETENTION, RecycleBin};
 use crate::resource_pools::{PoolFile, show_resource_pools};
+use crate::store::statistics::StoreStatistics;
 use crate::ttl::TtlThread;
 use crate::{
     Error, FileTables, History, NodeRows, Outcome, PipelineScheduler, PlanBasis, Plans, Result, Rows, Sequences, SessionDefaults,
@@ -325,7 +326,7 @@ impl Store for Embedded {
     }
 
     fn distribute(&self, query: Query) -> Query {
-        distribute::distribute(query)
+        stoa_plan::internal::distribute_locally(query, &StoreStatistics(self))
     }
 
     fn stream(&self, query: &Query, cancel: &CancelToken, progress: &Progress, sink: &mut ResultSink<'_>) -> Result<Profile> {

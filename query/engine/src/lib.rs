@@ -73,6 +73,7 @@ pub mod internal {
     pub use crate::sessions::waits::WaitGraph;
     pub use crate::sessions::{Coordinators, Sessions};
     pub use crate::store::small_write::{SmallOutcome, SmallPlan, SmallRun, SmallSource};
+    pub use crate::store::statistics::StoreStatistics;
     pub use crate::transaction::recopied::recopied_error;
 }
 

@@ -3,6 +3,7 @@
 mod reports;
 mod rows;
 pub(crate) mod small_write;
+pub(crate) mod statistics;
 mod transaction;
 
 use std::sync::{Arc, LazyLock};

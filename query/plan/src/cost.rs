@@ -21,14 +21,15 @@ type Probes = f64;
 /// Declares each parameter once: its unit, its value and, for a cost gate, the value that opens the gate.
 macro_rules! cost_model {
     ($($(#[$doc:meta])* $name:ident: $unit:ty = $value:expr $(, forced $forced:expr)?;)*) => {
-        pub(crate) struct CostModel {
+        /// The prices and thresholds.
+        pub struct CostModel {
             /// Opens the gates that are not a single threshold.
             pub is_forced: bool,
             $($(#[$doc])* pub $name: $unit,)*
         }
 
         /// The default model. Join ordering and distribution always use it; `Net::always_shuffle` opens the gates of distribution.
-        pub(crate) const COSTS: CostModel = CostModel { is_forced: false, $($name: $value,)* };
+        pub const COSTS: CostModel = CostModel { is_forced: false, $($name: $value,)* };
 
         /// Applies rewrites regardless of their benefit, so that tests with small tables reach them.
         pub(crate) const FORCED: CostModel = CostModel { is_forced: true, $($($name: $forced,)?)* ..COSTS };
@@ -63,10 +64,6 @@ cost_model! {
     output_row: Probes = 0.5;
     /// Filtering a row in a scan.
     scan_row: Probes = 0.2;
-    /// Looking up a key in an index, or reading a row that it finds.
-    index_row: Probes = 12.8;
-    /// The most join keys that a scan looks up in an index.
-    max_index_keys: Rows = 4_096.0;
     /// Broadcasting a row.
     broadcast_row: Probes = 0.3;
     /// Moving a row out of the parallel part of the plan.
@@ -81,6 +78,16 @@ cost_model! {
     group_state: Bytes = 24.0;
     /// Output rows per left row above which the right side of a left join probes.
     min_probe_fan_out: Ratio = 5.0;
+
+    // Decisions that depend on the snapshot, which execution makes
+    /// Scanned rows that cost as much as a lookup of a whole unique key, or as reading a row that an index finds.
+    rows_per_probe: Ratio = 64.0;
+    /// Scanned rows that cost as much as the search of a key prefix or a range in an ordered index.
+    rows_per_search: Ratio = 256.0;
+    /// The most join keys that a scan looks up in an index.
+    max_index_keys: Rows = 4_096.0;
+    /// Rows in memory whose spellings are checked in the time that grouping one row by its bytes saves.
+    checked_spellings_per_row: Ratio = 4.0;
 
     // Eager aggregation
     /// Rows per group that justify an aggregation below a join.

@@ -107,11 +107,13 @@ struct Placing<'a> {
     sent_filters: &'a [FilterId],
     /// Present if the leaves support relays, skewed shuffles and multi-stage plans.
     statistics: Option<&'a dyn StatisticsSource>,
+    /// Present if the indexes of the tables are known.
+    indexes: Option<&'a dyn StatisticsSource>,
 }
 
 impl From<Net> for Placing<'_> {
     fn from(Net { leaves, always_shuffle }: Net) -> Self {
-        Placing { leaves, always_shuffle, sent_filters: &[], statistics: None }
+        Placing { leaves, always_shuffle, sent_filters: &[], statistics: None, indexes: None }
     }
 }
 
@@ -131,16 +133,23 @@ impl Placing<'_> {
 /// Adds exchanges, splits aggregates into phases, numbers the nodes.
 #[must_use]
 pub fn distribute(query: Query) -> Query {
-    distribute_on(query, Net::ONE, false, None)
+    distribute_on(query, Net::ONE.into(), false)
+}
+
+/// As [`distribute`], with the statistics that reveal index joins.
+#[doc(hidden)]
+#[must_use]
+pub fn distribute_locally(query: Query, statistics: &dyn StatisticsSource) -> Query {
+    distribute_on(query, Placing { indexes: Some(statistics), ..Net::ONE.into() }, false)
 }
 
 /// `keeps`: leaves may keep rows of shared subplans.
-fn distribute_on(mut query: Query, net: Net, keeps: bool, statistics: Option<&dyn StatisticsSource>) -> Query {
-    let placing = Placing { statistics, ..net.into() };
+fn distribute_on(mut query: Query, placing: Placing<'_>, keeps: bool) -> Query {
+    let net = Net { leaves: placing.leaves, always_shuffle: placing.always_shuffle };
     if net.leaves > 1 {
         limits::run(&mut query);
     }
-    let mut stages = (statistics.is_some() && net.leaves > 1).then(|| stages::Stages::new(&query, placing));
+    let mut stages = (placing.statistics.is_some() && net.leaves > 1).then(|| stages::Stages::new(&query, placing));
     let mut rewrite = |plan: &mut Plan| stages.as_mut().map_or_else(Vec::new, |stages| stages.rewrite(plan));
     let mut later = std::mem::take(&mut query.subplans).into_iter();
     while let Some(mut subplan) = later.next() {
@@ -184,7 +193,8 @@ fn distribute_with(mut query: Query, net: Net, statistics: Option<&dyn Statistic
     if elsewhere {
         query.plans_mut().into_iter().for_each(|plan| databases::gather(plan, net));
     }
-    finish_for_leaves(distribute_on(query, net, !elsewhere, statistics.filter(|_| !elsewhere)), net)
+    let placing = Placing { statistics: statistics.filter(|_| !elsewhere), indexes: statistics, ..net.into() };
+    finish_for_leaves(distribute_on(query, placing, !elsewhere), net)
 }
 
 fn finish_for_leaves(mut query: Query, net: Net) -> Query {

@@ -189,7 +189,7 @@ impl Names {
             lines.push(format!("filter: {}", scan.filters.iter().map(|f| self.expr(f)).collect::<Vec<_>>().join(" AND ")));
         }
         if !scan.runtime_filters.is_empty() {
-            let list = scan.runtime_filters.iter().map(|(id, column)| format!("f{} on {}", id.number(), self.column(*column)));
+            let list = scan.runtime_filters.iter().map(|(id, column)| format!("f{} on {}", id.0, self.column(*column)));
             lines.push(format!("run-time filters: {}", joined(list)));
         }
         (format!("Scan {}{kind}: {columns}", crate::names::without_tags(&scan.table)), lines)
@@ -226,7 +226,7 @@ impl Names {
             let list = join.publishes.iter().map(|(id, on)| {
                 let pair = join.on.get(*on as usize);
                 let key = pair.map(|(l, r)| self.expr(if join.build == Side::Left { l } else { r }));
-                format!("f{} of {}", id.number(), key.unwrap_or_default())
+                format!("f{} of {}", id.0, key.unwrap_or_default())
             });
             lines.push(format!("publishes: {}", joined(list)));
         }

@@ -11,7 +11,8 @@ use parking_lot::Mutex;
 use stoa_columnstore::predicate::KeyMembers;
 use stoa_columnstore::{Datum, KeySet, Predicate};
 use stoa_functions::masks::or_else;
-use stoa_plan::{DataType, FilterId, Join, JoinKind, Side};
+use stoa_plan::internal::COSTS;
+use stoa_plan::{Collation, DataType, FilterId, Join, JoinKind, Side};
 
 use super::keys::{Integers, extremes, integers};
 use crate::batch::canonical;
@@ -28,22 +29,22 @@ pub(crate) const MOST_STRINGS: usize = 10_000;
 const MOST_STRING_BYTES: usize = 1 << 20;
 
 /// The most integer keys that are looked up in an index.
-pub(crate) const MOST_LISTED: usize = 4096;
+pub(crate) const MOST_LISTED: usize = COSTS.max_index_keys as usize;
 
 /// The keys of a run-time filter.
 #[derive(Clone)]
 pub(crate) enum FilterKeys {
     /// With the keys of a Bloom filter, if they are few.
     Integers(Arc<KeySet>, Option<Arc<[i64]>>),
-    /// Each once. Scans filter as by `IN`: with zone maps, indexes and dictionaries.
-    Strings(Arc<[String]>),
+    /// Each once. Scans filter as by `IN`: with zone maps, indexes and dictionaries. With a collation, these are its keys.
+    Strings(Arc<[String]>, Option<Collation>),
 }
 
 impl FilterKeys {
     /// The filter of keys of a type, if they make one.
-    pub fn of(keys: &[ArrayRef], ty: DataType) -> Result<Option<FilterKeys>> {
+    pub fn of(keys: &[ArrayRef], ty: DataType, collation: Option<Collation>) -> Result<Option<FilterKeys>> {
         Ok(match ty {
-            DataType::Utf8 => strings(keys)?.map(FilterKeys::Strings),
+            DataType::Utf8 => strings(keys)?.map(|keys| FilterKeys::Strings(keys, collation)),
             _ => key_set(keys).map(|set| {
                 let is_listed = matches!(set.members, KeyMembers::Bloom(_))
                     && keys.iter().map(|keys| keys.len()).sum::<usize>() <= MOST_LISTED;
@@ -63,6 +64,11 @@ impl FilterKeys {
         )
     }
 
+    /// The collation whose keys it has instead of values.
+    pub fn collation(&self) -> Option<Collation> {
+        if let FilterKeys::Strings(_, collation) = self { *collation } else { None }
+    }
+
     /// The set of integers, if it has no false positives.
     pub fn exact(&self) -> Option<Arc<KeySet>> {
         match self {
@@ -75,7 +81,7 @@ impl FilterKeys {
     pub fn list(&self) -> Option<Predicate> {
         let int = |key: i64| Datum::Int(key.into());
         Some(Predicate::In(match self {
-            FilterKeys::Strings(keys) => keys.iter().map(|key| Datum::Bytes(key.clone().into())).collect(),
+            FilterKeys::Strings(keys, _) => keys.iter().map(|key| Datum::Bytes(key.clone().into())).collect(),
             FilterKeys::Integers(_, Some(keys)) => keys.iter().copied().map(int).collect(),
             FilterKeys::Integers(set, None) => match &set.members {
                 KeyMembers::All if set.max.abs_diff(set.min) < MOST_LISTED as u64 => (set.min..=set.max).map(int).collect(),
@@ -94,7 +100,8 @@ pub(crate) fn runtime_filters(join: &Join, keys: &[ArrayRef], cancel: &CancelTok
     let mut filters = Vec::new();
     for (id, on) in &join.publishes {
         let Some((keys, (key, _))) = keys.get(*on as usize).zip(join.on.get(*on as usize)) else { continue };
-        filters.extend(FilterKeys::of(std::slice::from_ref(keys), key.data_type())?.map(|keys| (*id, keys)));
+        let keys = FilterKeys::of(std::slice::from_ref(keys), key.data_type(), join.filter_collation(*on))?;
+        filters.extend(keys.map(|keys| (*id, keys)));
         cancel.check()?;
     }
     Ok(filters)

@@ -41,12 +41,12 @@ impl JoinKeys {
         let bounds = Bounds { range: range.map(|(min, max)| (min.into(), max.into())) };
         let strings = match &keys {
             FilterKeys::Integers(set, _) if !ty.to_arrow().is_floating() && are_selective_keys(set, bounds) => HashSet::new(),
-            FilterKeys::Strings(strings) if ty == DataType::Utf8 => strings.iter().cloned().collect(),
+            FilterKeys::Strings(strings, None) if ty == DataType::Utf8 => strings.iter().cloned().collect(),
             _ => return None,
         };
         let predicate = match &keys {
             FilterKeys::Integers(set, _) => keys.list().unwrap_or_else(|| Predicate::KeySet(set.clone())),
-            FilterKeys::Strings(_) => keys.list()?,
+            FilterKeys::Strings(..) => keys.list()?,
         };
         Some(JoinKeys { column: [at], ty, keys, strings, zones: ZoneFilter::new(predicate, ty) })
     }
@@ -54,7 +54,7 @@ impl JoinKeys {
     pub fn count(&self) -> usize {
         match &self.keys {
             FilterKeys::Integers(set, _) => set.len(),
-            FilterKeys::Strings(strings) => strings.len(),
+            FilterKeys::Strings(strings, _) => strings.len(),
         }
     }
 
@@ -69,7 +69,7 @@ impl JoinKeys {
                 Some(narrow) => members(set, &narrow.values()[..]),
                 None => members(set, &integers(values, true)?.values[..]),
             },
-            FilterKeys::Strings(_) => {
+            FilterKeys::Strings(..) => {
                 let values = canonical(values, self.ty).ok()?;
                 values.as_string_view_opt()?.iter().map(|value| value.is_some_and(|value| self.strings.contains(value))).collect()
             }

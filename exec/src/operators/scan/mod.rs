@@ -34,7 +34,7 @@ use roaring::RoaringBitmap;
 use stoa_columnstore::internal::CollatedFilter;
 use stoa_columnstore::predicate::TextFilter;
 use stoa_columnstore::{BLOCK_ROWS, Encoding, Predicate, Scanned, Table};
-use stoa_plan::{Collation, ColumnId, DataType, Expr, Field, NodeId, ROW_ADDRESS, Scan, ScanColumn};
+use stoa_plan::{ColumnId, DataType, Expr, Field, NodeId, ROW_ADDRESS, Scan, ScanColumn};
 
 use crate::context::profile::ScanCounters;
 use crate::expression::{Expression, Parameters, Templates, native_predicate, scan_predicate};
@@ -144,7 +144,7 @@ pub(crate) struct ScanInput<'a> {
     /// The partition to read; `None`: all.
     pub partition: Option<usize>,
     /// The run-time filters that have been published, each with its column and the collation of its keys.
-    pub filters: Vec<(ColumnId, Option<Collation>, FilterKeys)>,
+    pub filters: Vec<(ColumnId, FilterKeys)>,
     /// The columns that are read above the scan.
     pub columns: Vec<&'a ScanColumn>,
     pub parameters: &'a Parameters,
@@ -198,13 +198,13 @@ impl ScanInput<'_> {
 
     /// Adds the run-time filters that are worth their cost.
     fn add_runtime_filters(&self, scan: &Scan, predicates: &mut Vec<ScanPredicate>, conditions: &mut KeyConditions) {
-        for (id, collation, keys) in &self.filters {
+        for (id, keys) in &self.filters {
             let Some(column) = stored_columns(scan).find(|column| column.field.id == *id) else { continue };
             let (table, ordinal) = (&self.table, column.ordinal as usize);
             if table.def.index_keys().any(|(_, key)| key.contains(&column.ordinal))
                 && let Some(list) = keys.list()
             {
-                conditions.add_keys(column, *collation, &list);
+                conditions.add_keys(column, keys.collation(), &list);
             }
             predicates.extend(match keys {
                 FilterKeys::Integers(keys, _) => {
@@ -221,7 +221,7 @@ impl ScanInput<'_> {
                     };
                     ScanPredicate::of_keys(ordinal, keys.clone(), self.layout_column(column).bounds).or_else(not_null)
                 }
-                FilterKeys::Strings(strings)
+                FilterKeys::Strings(strings, collation)
                     if self.selective || are_selective(strings.len(), table, ordinal, self.columns.len()) =>
                 {
                     keys.list().and_then(|predicate| {
@@ -241,7 +241,7 @@ impl ScanInput<'_> {
                         })
                     })
                 }
-                FilterKeys::Strings(_) => None,
+                FilterKeys::Strings(..) => None,
             });
         }
     }

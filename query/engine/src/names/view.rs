@@ -12,6 +12,7 @@ use stoa_sql::{
 
 use super::kinds::is_listed;
 use super::temporary::Temporary;
+use crate::store::statistics::StoreStatistics;
 use crate::{Clients, Error, Result, Store, information_schema};
 
 /// A table as the binder sees it.
@@ -187,10 +188,10 @@ impl StatisticsSource for View<'_> {
     }
 
     fn index_keys(&self, table: &str) -> Vec<Vec<u32>> {
-        self.store.table(table).map_or_else(Vec::new, |def| def.index_keys().map(|(_, key)| key.to_vec()).collect())
+        StoreStatistics(self.store).index_keys(table)
     }
 
     fn unique_keys(&self, table: &str) -> Vec<Vec<u32>> {
-        self.store.table(table).map_or_else(Vec::new, |def| def.unique_keys.iter().map(|key| key.columns.clone()).collect())
+        StoreStatistics(self.store).unique_keys(table)
     }
 }

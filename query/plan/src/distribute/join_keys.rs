@@ -4,9 +4,9 @@
 
 use super::{Net, can_route};
 use crate::cost::COSTS;
-use crate::optimizer::column_pruning;
 use crate::optimizer::two_steps::{as_it_is, column, new_field};
-use crate::{ColumnId, Expr, Join, Node, Plan, Query};
+use crate::optimizer::{column_pruning, runtime_filters};
+use crate::{ColumnId, Expr, FilterId, Join, Node, Plan, Query};
 
 /// Runs the rule on all plans of the query.
 pub(super) fn run(query: &mut Query, net: Net) {
@@ -15,19 +15,25 @@ pub(super) fn run(query: &mut Query, net: Net) {
     }
     let first = query.next_column();
     let mut next = first;
-    query.plans_mut().into_iter().for_each(|plan| rewrite(plan, net, &mut next));
+    for plan in query.plans_mut() {
+        let mut lost = vec![];
+        rewrite(plan, net, &mut next, &mut lost);
+        runtime_filters::remove(plan, &lost);
+    }
     // Exchanges send only the columns that are read, so that projections must name no others.
     if next != first {
         column_pruning::run(query);
     }
 }
 
-fn rewrite(plan: &mut Plan, net: Net, next: &mut ColumnId) {
-    plan.inputs_mut().into_iter().for_each(|input| rewrite(input, net, next));
+/// `lost` gets the runtime filters of collation keys, whose joins no longer show the collation. So many strings make no filter anyway.
+fn rewrite(plan: &mut Plan, net: Net, next: &mut ColumnId, lost: &mut Vec<FilterId>) {
+    plan.inputs_mut().into_iter().for_each(|input| rewrite(input, net, next, lost));
     if let Node::Join(join) = &mut plan.node
         && (net.always_shuffle || join.left.rows.min(join.right.rows) > COSTS.max_cached_table)
         && lacks_columns(join)
     {
+        lost.extend(runtime_filters::collated(join));
         let exprs = join.fields().into_iter().map(as_it_is).collect();
         let Join { left, right, on, .. } = &mut **join;
         compute(left, on.iter_mut().map(|(key, _)| key), next);

@@ -2,6 +2,7 @@
 
 use super::{FILTER_KEYS, HashKey, Place, Placing, Reader, can_route, equates, exchange, merged, place_for, skew};
 use crate::cost::COSTS;
+use crate::optimizer::index_joins::is_index_join;
 use crate::{ColumnId, DataType, ExchangeKind, Expr, FilterId, Join, JoinKind, Node, NodeId, Plan, Side, Skew};
 
 /// Keys that a place remembers at most; more would only cost time.
@@ -9,6 +10,8 @@ const MAX_KEYS: usize = 16;
 
 pub(super) fn place_join(id: NodeId, rows: f64, mut join: Join, net: Placing<'_>) -> (Plan, Place) {
     let (build, probe) = (join.build, join.build.other());
+    // Otherwise the build side can be sent to the scan.
+    let keeps_build = emits(&join.kind, build) && net.indexes.is_some_and(|indexes| is_index_join(&join, indexes));
     let has_many_keys = net.leaves > 1 && (net.always_shuffle || join.side(build).rows > COSTS.max_selective_filter);
     let is_relayed = |key: u32| net.has_relays() && join.keys(build).nth(key as usize).is_some_and(is_sendable_key);
     let own = join.publishes.iter().filter(|(_, key)| has_many_keys || is_relayed(*key)).map(|(id, _)| *id);
@@ -28,6 +31,7 @@ pub(super) fn place_join(id: NodeId, rows: f64, mut join: Join, net: Placing<'_>
         bytes: (bytes(&join.left), bytes(&join.right)),
         publishes: !join.publishes.is_empty(),
         filtered,
+        keeps_build,
         net,
     };
     let decision = decide(&shape, &left, &right);
@@ -120,6 +124,8 @@ struct Shape<'a> {
     publishes: bool,
     /// What it reads awaits run-time filters: see [`Placing::awaits_filters`].
     filtered: bool,
+    /// It is an index join that emits its build side. After a swap or a shuffle, the probe side would scan its whole table.
+    keeps_build: bool,
     net: Placing<'a>,
 }
 
@@ -198,7 +204,7 @@ fn decide(shape: &Shape<'_>, left: &Place, right: &Place) -> Decision {
 fn cheapest(shape: &Shape<'_>, left: &Place, right: &Place) -> Decision {
     let otherwise = move_one(shape, left, right);
     let leaves = shape.net.leaves as f64;
-    if shape.net.leaves < 2 && !shape.net.always_shuffle {
+    if (shape.net.leaves < 2 || shape.keeps_build) && !shape.net.always_shuffle {
         return otherwise;
     }
     let Some(keys) = shuffle_keys(shape, left, right) else { return otherwise };
@@ -310,7 +316,7 @@ fn move_one(shape: &Shape<'_>, left: &Place, right: &Place) -> Decision {
     }
     // The estimate of the probe side does not know of the run-time filters that the build side may publish to it.
     let margin = if shape.publishes { 1.0 } else { 4.0 };
-    if legal(probe) && shape.rows(probe) <= margin * shape.rows(build) {
+    if legal(probe) && !shape.keeps_build && shape.rows(probe) <= margin * shape.rows(build) {
         return Decision::Swap(probe, surviving(shape, place_of(build), build));
     }
     Decision::Merge

@@ -1,7 +1,7 @@
 //! Collation keys in plans. Operators compare bytes, so the binder wraps collated strings in these calls.
 
 use crate::functions::{Function, OperatorFunction};
-use crate::{Collation, DataType, Expr, FilterId, Literal, Value};
+use crate::{Collation, DataType, Expr, Literal, Value};
 
 impl Expr {
     /// The key of a string, whose byte order is the order of the collation.
@@ -69,26 +69,6 @@ impl Expr {
     #[must_use]
     pub fn without_collation_key(&self) -> &Expr {
         self.as_collation_key().map_or(self, |(text, _)| text)
-    }
-}
-
-/// The highest byte of a filter's ID is that of its collation, so that it reaches every scan and leaf that applies the filter.
-#[doc(hidden)]
-impl FilterId {
-    const NUMBER_BITS: u32 = 24;
-
-    pub(crate) fn new(number: u32, collation: Option<Collation>) -> FilterId {
-        FilterId(number | u32::from(collation.map_or(0, Collation::id)) << FilterId::NUMBER_BITS)
-    }
-
-    pub(crate) fn number(self) -> u32 {
-        self.0 % (1 << FilterId::NUMBER_BITS)
-    }
-
-    /// If there is one, the filter has collation keys instead of values. That needs feature level 2.
-    #[must_use]
-    pub fn collation(self) -> Option<Collation> {
-        Collation::from_id((self.0 >> FilterId::NUMBER_BITS) as u16)
     }
 }
 

@@ -87,6 +87,13 @@ impl Side {
 }
 
 impl Join {
+    /// The collation of the runtime filter over an equality, which then has collation keys instead of values. That needs feature level 2.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn filter_collation(&self, equality: u32) -> Option<crate::Collation> {
+        self.keys(self.build.other()).nth(equality as usize)?.as_collation_key().map(|(_, collation)| collation)
+    }
+
     /// One of its inputs.
     #[must_use]
     pub fn side(&self, side: Side) -> &Plan {

@@ -7,7 +7,8 @@ use super::fallible::is_total;
 use super::filter_pushdown::filtered;
 use super::predicates::{is_volatile, substitute};
 use super::runtime_filters::filterable;
-use crate::{Expr, Join, JoinKind, Node, Plan, Query, SortKey};
+use crate::cost::{COSTS, CostModel};
+use crate::{Expr, Join, JoinKind, Node, ParameterId, Plan, Query, SortKey};
 
 /// The rows that are read of a plan: the first so many of those that pass the conditions.
 #[derive(Clone)]
@@ -17,8 +18,36 @@ struct Wanted {
     conditions: Vec<Expr>,
 }
 
+/// Limits the left side of a join if that pays; whether it did.
+type Limit<'a> = dyn FnMut(&mut Join, Wanted) -> bool + 'a;
+
 /// Runs the rule on all plans of the query.
 pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
+    offer_limits(query, estimator.costs, &mut |join, wanted| limit_left(join, wanted, estimator));
+}
+
+/// The parameters in the conditions of a page of one table, to which others are joined afterwards. The LIMIT decides such a plan,
+/// whatever their values are. The query does not change.
+pub fn page_bounds(query: &mut Query) -> Vec<ParameterId> {
+    let mut found = vec![];
+    offer_limits(query, &COSTS, &mut |join, Wanted { mut conditions, .. }| {
+        let mut left = &join.left;
+        while let Node::Filter { input, .. } | Node::Project { input, .. } = &left.node {
+            if let Node::Filter { predicate, .. } = &left.node {
+                conditions.push(predicate.clone());
+            }
+            left = input;
+        }
+        let is_table = matches!(left.node, Node::Scan(_));
+        for condition in conditions.iter().filter(|_| is_table) {
+            condition.walk(&mut |part| found.extend(if let Expr::Parameter(id, _) = part { Some(*id) } else { None }));
+        }
+        is_table
+    });
+    found
+}
+
+fn offer_limits(query: &mut Query, costs: &CostModel, limit: &mut Limit<'_>) {
     for plan in query.plans_mut() {
         plan.walk_mut(&mut |node| {
             let (input, order, rows) = match &mut node.node {
@@ -27,8 +56,8 @@ pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
                 Node::Limit { input, fetch: Some(fetch), skip: 0 } if !is_sorted(input) => (input, vec![], *fetch),
                 _ => return,
             };
-            if rows <= estimator.costs.max_pushed_limit {
-                push(input, Wanted { rows, order, conditions: vec![] }, estimator);
+            if rows <= costs.max_pushed_limit {
+                push(input, Wanted { rows, order, conditions: vec![] }, limit);
             }
         });
     }
@@ -40,7 +69,7 @@ fn is_sorted(plan: &Plan) -> bool {
 }
 
 /// Limits the left side of the lowest join that gains by it; whether there was one.
-fn push(plan: &mut Plan, mut wanted: Wanted, estimator: &Estimator<'_>) -> bool {
+fn push(plan: &mut Plan, mut wanted: Wanted, limit: &mut Limit<'_>) -> bool {
     match &mut plan.node {
         Node::Project { input, exprs } => {
             let passes = |(field, value): &(crate::Field, Expr)| is_total(value).then(|| (field.id, value.clone()));
@@ -51,14 +80,14 @@ fn push(plan: &mut Plan, mut wanted: Wanted, estimator: &Estimator<'_>) -> bool 
                 .iter_mut()
                 .filter(|key| key.expr.as_column().is_some())
                 .for_each(|key| substitute(&mut key.expr, &values));
-            push(input, wanted, estimator)
+            push(input, wanted, limit)
         }
         Node::Filter { input, predicate } => {
             wanted.conditions.insert(0, predicate.clone());
-            push(input, wanted, estimator)
+            push(input, wanted, limit)
         }
         Node::Join(join) if join.kind == JoinKind::Left && is_decided_left(join, &wanted) => {
-            push(&mut join.left, wanted.clone(), estimator) || limit_left(join, wanted, estimator)
+            push(&mut join.left, wanted.clone(), limit) || limit(join, wanted)
         }
         _ => false,
     }

@@ -9,7 +9,7 @@ use hashbrown::HashSet;
 
 use super::estimate::{Estimate, Estimator};
 use crate::cost::CostModel;
-use crate::{ColumnId, DataType, ExchangeKind, Expr, FilterId, Join, JoinKind, Node, Phase, Plan, Query, Side};
+use crate::{Collation, ColumnId, DataType, ExchangeKind, Expr, FilterId, Join, JoinKind, Node, Phase, Plan, Query, Side};
 
 /// Assigns filters to all plans of the query.
 pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
@@ -45,9 +45,25 @@ pub(super) fn remove_all(plan: &mut Plan) {
 
 /// Leaves below feature level 2 would compare collation keys with values.
 pub(crate) fn remove_collated(plan: &mut Plan) {
+    let mut removed = vec![];
+    plan.walk(&mut |node| {
+        if let Node::Join(join) = &node.node {
+            removed.extend(collated(join));
+        }
+    });
+    remove(plan, &removed);
+}
+
+/// The filters of a join that have collation keys.
+pub(crate) fn collated(join: &Join) -> impl Iterator<Item = FilterId> {
+    join.publishes.iter().filter(|(_, at)| join.filter_collation(*at).is_some()).map(|(id, _)| *id)
+}
+
+/// Removes filters from the joins and scans of a plan.
+pub(crate) fn remove(plan: &mut Plan, filters: &[FilterId]) {
     plan.walk_mut(&mut |node| match &mut node.node {
-        Node::Join(join) => join.publishes.retain(|(id, _)| id.collation().is_none()),
-        Node::Scan(scan) => scan.runtime_filters.retain(|(id, _)| id.collation().is_none()),
+        Node::Join(join) => join.publishes.retain(|(id, _)| !filters.contains(id)),
+        Node::Scan(scan) => scan.runtime_filters.retain(|(id, _)| !filters.contains(id)),
         _ => {}
     });
 }
@@ -58,8 +74,8 @@ pub fn within_fragments(query: &mut Query) {
     let mut next = 0;
     for plan in query.plans() {
         plan.walk(&mut |node| match &node.node {
-            Node::Join(join) => join.publishes.iter().for_each(|(id, _)| next = next.max(id.number() + 1)),
-            Node::Scan(scan) => scan.runtime_filters.iter().for_each(|(id, _)| next = next.max(id.number() + 1)),
+            Node::Join(join) => join.publishes.iter().for_each(|(id, _)| next = next.max(id.0 + 1)),
+            Node::Scan(scan) => scan.runtime_filters.iter().for_each(|(id, _)| next = next.max(id.0 + 1)),
             _ => {}
         });
     }
@@ -80,7 +96,7 @@ fn publish_others(join: &mut Join, next: &mut u32) {
     }
     let below_shuffles = matches!(join.side(join.build).node, Node::Exchange { kind: ExchangeKind::Broadcast, .. });
     for at in 0..join.on.len() {
-        let filter = Pushed { id: FilterId(*next), below_shuffles };
+        let filter = Pushed { id: FilterId(*next), collation: None, below_shuffles };
         let probed = if probe == Side::Left { &join.on[at].0 } else { &join.on[at].1 };
         let Some(column) = probed.as_column().filter(|_| filterable(&join.on[at])) else { continue };
         if join.publishes.iter().all(|(_, key)| *key != at as u32) && push(join.side_mut(probe), filter, column) {
@@ -91,7 +107,7 @@ fn publish_others(join: &mut Join, next: &mut u32) {
 }
 
 /// Filters that hold for a column in all rows of an output.
-type Held = Vec<(FilterId, ColumnId)>;
+type Held = Vec<(Pushed, ColumnId)>;
 
 fn assign(plan: &mut Plan, estimator: &Estimator<'_>, next: &mut u32) -> Held {
     let mut held: Vec<Held> = plan.inputs_mut().into_iter().map(|input| assign(input, estimator, next)).collect();
@@ -106,7 +122,7 @@ fn assign(plan: &mut Plan, estimator: &Estimator<'_>, next: &mut u32) -> Held {
             held.pop().unwrap_or_default().into_iter().filter(|(_, id)| kept.contains(id)).collect()
         }
         Node::Aggregate(aggregate) if aggregate.grouping_sets.is_empty() => {
-            let renamed = |(filter, id): &(FilterId, ColumnId)| {
+            let renamed = |(filter, id): &(Pushed, ColumnId)| {
                 let key = aggregate.keys.iter().find(|(_, e)| e.as_column() == Some(*id))?;
                 Some((*filter, key.0.id))
             };
@@ -149,7 +165,7 @@ fn at_join(join: &mut Join, left: Held, right: Held, estimator: &Estimator<'_>, 
         if droppable(&join.kind, build_side) {
             for (filter, column) in probe_held.clone() {
                 for other in equals(join, probe_side, filter, column) {
-                    push(join.side_mut(build_side), filter.into(), other);
+                    push(join.side_mut(build_side), filter, other);
                 }
             }
         }
@@ -168,13 +184,13 @@ fn at_join(join: &mut Join, left: Held, right: Held, estimator: &Estimator<'_>, 
 }
 
 /// The column of a join key, if the key has the form of the filter's keys.
-fn column_of(key: &Expr, filter: FilterId) -> Option<ColumnId> {
+fn column_of(key: &Expr, filter: Pushed) -> Option<ColumnId> {
     let collation = key.as_collation_key().map(|(_, collation)| collation);
-    key.without_collation_key().as_column().filter(|_| collation == filter.collation())
+    key.without_collation_key().as_column().filter(|_| collation == filter.collation)
 }
 
 /// The columns that `join` equates with `column` of `side`.
-fn equals(join: &Join, side: Side, filter: FilterId, column: ColumnId) -> Vec<ColumnId> {
+fn equals(join: &Join, side: Side, filter: Pushed, column: ColumnId) -> Vec<ColumnId> {
     let pair = |(l, r): &(Expr, Expr)| {
         let (mine, other) = if side == Side::Left { (l, r) } else { (r, l) };
         (column_of(mine, filter) == Some(column)).then(|| column_of(other, filter)).flatten()
@@ -193,15 +209,15 @@ fn publish(join: &mut Join, build_side: Side, probe_side: Side, estimator: &Esti
     for at in 0..join.on.len() {
         let (l, r) = &join.on[at];
         let (key, probed) = if build_side == Side::Left { (l, r) } else { (r, l) };
-        let filter = FilterId::new(*next, probed.as_collation_key().map(|(_, collation)| collation));
+        let filter = Pushed { id: FilterId(*next), collation: join.filter_collation(at as u32), below_shuffles: false };
         let Some(column) = column_of(probed, filter) else { continue };
         if !filterable(&join.on[at]) || !(is_reduced || worthwhile(estimator.costs, key, probed, &build, &probe)) {
             continue;
         }
         let key = column_of(key, filter);
-        if push(join.side_mut(probe_side), filter.into(), column) || passes(&join.kind, probe_side) {
+        if push(join.side_mut(probe_side), filter, column) || passes(&join.kind, probe_side) {
             *next += 1;
-            join.publishes.push((filter, at as u32));
+            join.publishes.push((filter.id, at as u32));
             held.push((filter, column));
             held.extend(key.map(|key| (filter, key)));
         }
@@ -258,13 +274,9 @@ fn worthwhile(costs: &CostModel, key: &Expr, probed: &Expr, build: &Estimate, pr
 #[derive(Clone, Copy)]
 struct Pushed {
     id: FilterId,
+    /// See [`Join::filter_collation`].
+    collation: Option<Collation>,
     below_shuffles: bool,
-}
-
-impl From<FilterId> for Pushed {
-    fn from(id: FilterId) -> Pushed {
-        Pushed { id, below_shuffles: false }
-    }
 }
 
 /// Gives the filter to every scan below that may use it, but for those below gathers and broadcasts; whether there was one.
@@ -319,7 +331,7 @@ fn push_join(join: &mut Join, filter: Pushed, column: ColumnId) -> bool {
         if join.null_equals_null || !(droppable(&join.kind, other)) {
             continue;
         }
-        for equal in equals(join, side, filter.id, column) {
+        for equal in equals(join, side, filter, column) {
             any |= push(join.side_mut(other), filter, equal);
         }
     }

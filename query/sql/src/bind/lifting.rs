@@ -103,9 +103,10 @@ impl Lifting {
     pub(super) fn finish(self, query: &mut Query, scans: usize) {
         let mut record = self.parameters.record();
         record.left_over.extend(self.times.into_iter().map(|(_, span, written)| (span, written)));
-        // The order of joins depends on the estimates for ranges and patterns, unless a key decides it.
-        if scans > 1 && !self.selects_key {
-            record.pin(|lifted| lifted.conversion.usage.affects_estimates());
+        // The order of joins depends on the estimates for ranges and patterns, unless a key or a LIMIT decides it.
+        if scans > 1 && !self.selects_key && record.lifted.iter().any(|lifted| lifted.conversion.usage.affects_estimates()) {
+            let bounds = stoa_plan::internal::page_bounds(query);
+            record.pin(|lifted| lifted.conversion.usage.affects_estimates() && !bounds.contains(&lifted.id));
         }
         record.inline_fixed(query);
     }

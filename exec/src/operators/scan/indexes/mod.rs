@@ -10,14 +10,13 @@ use std::sync::OnceLock;
 use roaring::RoaringBitmap;
 use stoa_columnstore::internal::{IndexReader, KeyRanges, TableIndex, ordered_column, table_indexes};
 use stoa_columnstore::{BLOCK_ROWS, Segment, TableDef};
+use stoa_plan::internal::COSTS;
 use stoa_plan::types::KeyColumn;
 
 use super::keys::{Conjunction, KeyBounds, KeyConditions, distinct};
 
-/// A probe of a hash table, or reading a row that an index finds, costs about as much as scanning this many rows.
-const ROWS_PER_PROBE: usize = 64;
-/// The same for the search of a range in an ordered index.
-const ROWS_PER_SEARCH: usize = 256;
+const ROWS_PER_PROBE: usize = COSTS.rows_per_probe as usize;
+const ROWS_PER_SEARCH: usize = COSTS.rows_per_search as usize;
 /// This many probes and candidates are cheap in a segment of any size.
 const FEW: usize = 16;
 /// The same for a segment that is not in memory, whose filters take longer to prepare.
