@@ -58,7 +58,7 @@ pub mod internal {
     pub use crate::definition::alter::widen_column;
     pub use crate::definition::codec::{decode_proposed, encode_proposed};
     pub use crate::definition::conform::ColumnRules;
-    pub use crate::definition::global_keys::{GlobalKey, global_keys, has_global_keys};
+    pub use crate::definition::global_keys::{GlobalKey, KeyOwners, global_keys, has_global_keys};
     pub use crate::definition::indexes::{TableIndex, ordered_column, table_indexes};
     pub use crate::disk::reserve::Reserve;
     pub use crate::index::alphabet::Alphabet;

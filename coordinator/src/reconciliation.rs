@@ -2,7 +2,8 @@
 //!
 //! Absence from the catalog proves nothing, because the catalog may be older than the leaves. A table is deleted only if it is stale and
 //! known to be dropped: the leaf has it in the recycle bin, or it has a tombstone. A database needs a tombstone, and its leaf checks
-//! that the copies are older than that.
+//! that the copies are older than that. A stale key table is also deleted if its partition does not have its owner, as after an interrupted
+//! CREATE: it has no data of its own.
 //!
 //! A table is stale if no table of the catalog has its name, had it, or continues it. That is checked last while its name is claimed, and
 //! after a commit, so that no creation is running or in doubt. The drop names the version, so that it is harmless if it arrives late.
@@ -13,6 +14,7 @@ use std::time::{Duration, Instant};
 
 use stoa_catalog::internal::{Tombstones, has_successor};
 use stoa_catalog::{Catalog, Command, FeatureLevel, NodeId};
+use stoa_columnstore::internal::KeyOwners;
 use stoa_columnstore::{TableDef, TableState, decode_definition};
 use stoa_engine::Result;
 use stoa_rpc::internal::PurgedDatabase;
@@ -61,7 +63,12 @@ impl Reconciler {
         }
         let catalog = shared.admin.catalog();
         let online: BTreeSet<NodeId> = catalog.leaves.keys().copied().filter(|id| catalog.is_online(*id)).collect();
-        if shared.admin.has_missed_drop.swap(false, Ordering::Relaxed) || !online.is_subset(&self.online) {
+        let has_missed_drop = shared.admin.has_missed_drop.swap(false, Ordering::Relaxed);
+        if has_missed_drop {
+            // A failed CREATE does not change the version of the catalog.
+            self.searched.values_mut().for_each(|search| search.version = 0);
+        }
+        if has_missed_drop || !online.is_subset(&self.online) {
             self.pause = Some((Instant::now(), PAUSES.0));
         }
         self.searched.retain(|id, _| online.contains(id));
@@ -107,9 +114,13 @@ fn search(shared: &Shared, catalog: &Catalog, id: NodeId, address: &str, tombsto
         if copy.ordinal == REFERENCE && database.is_some()
             || partition.is_some_and(|partition| partition.copies.master == Some(id))
         {
-            let tables = copy.tables.iter().filter_map(|table| decode_definition(table).ok());
+            let tables = Vec::from_iter(copy.tables.iter().filter_map(|table| decode_definition(table).ok()));
+            // A definition that cannot be read may be that of an owner.
+            let owners = (tables.len() == copy.tables.len()).then(|| KeyOwners::of(&tables));
             let is_purged = |def: &TableDef| tombstones.is_some_and(|all| all.covers(catalog, &copy.database, def));
-            let stale = tables.filter(|def| is_stale(catalog, &copy.database, def) && (def.is_dropped() || is_purged(def)));
+            let is_orphan = |def: &TableDef| owners.as_ref().is_some_and(|owners| owners.is_orphan(def));
+            let is_unneeded = |def: &TableDef| def.is_dropped() || is_orphan(def) || is_purged(def);
+            let stale = tables.into_iter().filter(|def| is_stale(catalog, &copy.database, def) && is_unneeded(def));
             found.tables.extend(stale.map(|def| ((copy.database.clone(), def.name.clone(), def.version()), def)));
         } else if !partition.is_some_and(|partition| partition.copies.all().any(|holder| holder == id))
             && let Some(version) = tombstones.and_then(|all| all.purged_at(&copy.database))

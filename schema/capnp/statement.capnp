@@ -42,7 +42,7 @@ struct Request {
   ends @2 :Bool;                    # the leaf drops the transaction after the last step
 }
 
-# Except for `query` and `write`, as the methods of Leaf.Transaction.
+# Except for `query`, `write` and the steps for global keys, as the methods of Leaf.Transaction.
 struct Step {
   table @0 :Text;
   ordinal @1 :UInt32;
@@ -66,6 +66,11 @@ struct Step {
     prepare @14 :List(UInt32);      # `ordinal` decides
     commit @15 :UInt64;             # the largest vote of the other leaves
     stage @16 :Void;                # declines until the replicas have the rows
+    displacedKeys @18 :UInt32;      # the position of a global key among the unique keys
+    hideKeys :group {
+      key @19 :UInt32;
+      chunk @20 :Data;              # as `displacedKeys` returned it
+    }
   }
   elsewhere @17 :List(UInt32);      # of `prepare`: the partitions that other leaves prepare at the same time
 }

@@ -1,14 +1,19 @@
 //! Unique keys that lack the shard key. The oracle is a reference table, whose one partition enforces all keys.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+
 use arrow::util::display::array_value_to_string;
 use stoa_client::{Cancelled, Client, FailureKind};
+use stoa_testing::wait_until;
 
+use crate::links::{Direction, LinkedCluster};
 use crate::nodes::Cluster;
 use crate::place::Place;
 
 const COLUMNS: &str = "id INT PRIMARY KEY, email TEXT COLLATE nocase UNIQUE, code VARCHAR(9), n INT, UNIQUE (code(3))";
 /// `@` is the table, and each `#` a small random number.
-const WRITES: [&str; 14] = [
+const WRITES: [&str; 15] = [
     "INSERT INTO @ VALUES (#, 'e#', 'c#-#', #)",
     "INSERT INTO @ VALUES (#, 'E#', NULL, #), (#, NULL, 'c#-#', #)",
     "INSERT IGNORE INTO @ VALUES (#, 'e#', 'c#-#', #), (#, 'E#', NULL, #), (#, 'e#', NULL, #)",
@@ -16,6 +21,7 @@ const WRITES: [&str; 14] = [
     "INSERT INTO @ VALUES (#, 'e#', NULL, #) ON DUPLICATE KEY UPDATE n = n + 1",
     "INSERT INTO @ VALUES (#, 'e#', NULL, #) ON CONFLICT (email) DO UPDATE SET id = excluded.id",
     "UPDATE @ SET n = n + 1 WHERE id > #",
+    "UPDATE @ SET n = n + 1 WHERE id > # ORDER BY id LIMIT 2",
     "UPDATE @ SET email = 'e#' WHERE id = #",
     "UPDATE @ SET email = upper(email), code = NULL WHERE n < #",
     "UPDATE @ SET id = 19 - id",
@@ -152,10 +158,123 @@ fn concurrent_writers_leave_exact_keys() {
             });
         }
     });
-    // These fail on a duplicate, a missing entry and a stale entry.
+    check_entries(&cluster);
+}
+
+/// These statements fail on a duplicate, a missing entry and a stale entry.
+fn check_entries(cluster: &Cluster) {
     cluster.ok("INSERT INTO oracle SELECT * FROM t");
     cluster.ok("DELETE FROM t");
     cluster.ok("INSERT INTO t SELECT i, 'e' || i, 'c' || i || '-', 0 FROM range(40) r(i)");
+}
+
+/// Stops the writers, also if the test fails.
+struct Stop<'a>(&'a AtomicBool);
+
+impl Drop for Stop<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Relaxed);
+    }
+}
+
+#[test]
+fn keys_stay_unique_while_partitions_split_and_fail_over() {
+    let (cluster, is_over, written) = (start(""), AtomicBool::new(false), AtomicUsize::new(0));
+    std::thread::scope(|threads| {
+        let (_stop, is_over, written) = (Stop(&is_over), &is_over, &written);
+        for seed in 0..3 {
+            let (client, mut random) = (cluster.client(), Random(seed));
+            threads.spawn(move || {
+                // Any statement may fail meanwhile.
+                while !is_over.load(Ordering::Relaxed) {
+                    written.fetch_add(run(&client, &random.write().replace('@', "t")).is_ok().into(), Ordering::Relaxed);
+                }
+            });
+        }
+        let check = || {
+            let before = written.load(Ordering::Relaxed);
+            wait_until("the writers make progress", || written.load(Ordering::Relaxed) > before + 10);
+            cluster.ok("INSERT INTO oracle SELECT * FROM t; DELETE FROM oracle");
+        };
+        check();
+        cluster.ok("ALTER DATABASE stoa SPLIT PARTITIONS");
+        cluster.wait_for_replicas(4);
+        check();
+        cluster.signal(1, "KILL");
+        cluster.wait_for_failover(1);
+        check();
+    });
+    check_entries(&cluster);
+}
+
+/// Each case has a commit after the read view, and then writes of the transaction. `#` varies the partitions.
+const DISPLACED: [(&str, &str); 9] = [
+    ("DELETE FROM @", "INSERT INTO @ VALUES (#, 'A', NULL, #)"),
+    ("DELETE FROM @", "INSERT INTO @ VALUES (0, 'b', NULL, #); SAVEPOINT s; SELECT * FROM @; ROLLBACK TO s"),
+    ("DELETE FROM @", "SAVEPOINT s; INSERT INTO @ VALUES (#, 'a', NULL, #); ROLLBACK TO s"),
+    ("UPDATE @ SET id = #", "UPDATE @ SET code = NULL"),
+    ("UPDATE @ SET id = #, n = #", "DELETE FROM @"),
+    ("UPDATE @ SET id = #", "UPDATE @ SET email = 'b'"),
+    ("UPDATE @ SET n = #", "DELETE FROM @"),
+    ("UPDATE @ SET n = #", "UPDATE @ SET code = NULL WHERE id = 0"),
+    ("INSERT INTO @ VALUES (#, 'b', NULL, #)", "UPDATE @ SET code = NULL"),
+];
+
+#[test]
+fn a_read_view_treats_global_keys_like_local_ones() {
+    for keys in ["", ", SHARD KEY (n)"] {
+        let cluster = start(keys);
+        let (reader, writer) = (cluster.client(), cluster.client());
+        run(&reader, "SET innodb_snapshot_isolation = OFF").unwrap();
+        for ((other, own), number) in DISPLACED.iter().flat_map(|case| (1..4).map(move |number| (case, number.to_string()))) {
+            let [found, expected] = ["t", "oracle"].map(|table| {
+                let fill = |sql: &str| sql.replace('@', table).replace('#', &number);
+                run(&writer, &fill("DELETE FROM @; INSERT INTO @ VALUES (0, 'a', 'c', 0)")).unwrap();
+                run(&reader, &fill("BEGIN; SELECT * FROM @")).unwrap();
+                run(&writer, &fill(other)).unwrap();
+                run(&reader, &fill(own)).unwrap();
+                let query = fill("SELECT * FROM @ ORDER BY id");
+                let seen = run(&reader, &query).map(|()| values(&reader, &query));
+                run(&reader, if seen.is_ok() { "COMMIT" } else { "ROLLBACK" }).unwrap();
+                (seen, values(&writer, &query))
+            });
+            assert!(matches!(expected.0, Ok(_) | Err(FailureKind::Conflict)), "{expected:?}");
+            assert_eq!(found, expected, "{other}; {own} with {number}{keys}");
+        }
+    }
+}
+
+#[test]
+fn the_key_tables_of_an_interrupted_create_are_deleted() {
+    let mut cluster = LinkedCluster::start(1, 1, "PARTITIONS 2 REDUNDANCY 1", &[]);
+    cluster.ok(&format!("CREATE TABLE t ({COLUMNS}); INSERT INTO t SELECT i, 'e' || i, NULL, 0 FROM range(9) r(i)"));
+    let [is_sent, is_released] = [(); 2].map(|()| Arc::new(AtomicBool::new(false)));
+    let flags = (is_sent.clone(), is_released.clone());
+    // Holds back the reply to the creation of the first key table.
+    cluster.links[1].set_filter(move |_, direction, bytes| {
+        if matches!(direction, Direction::Reply) && flags.0.load(Ordering::SeqCst) {
+            wait_until("the coordinator is gone", || flags.1.load(Ordering::SeqCst));
+        }
+        flags.0.fetch_or(bytes.windows(10).any(|window| window == b"shard_hash"), Ordering::SeqCst);
+    });
+    let mut session = cluster.session(0);
+    session.send(&format!("CREATE TABLE u ({COLUMNS})"));
+    wait_until("the leaf hears of a key table", || is_sent.load(Ordering::SeqCst));
+    cluster.kill(0);
+    is_released.store(true, Ordering::SeqCst);
+    cluster.restart(0, &[]);
+    wait_until("it is deleted", || cluster.log(0).contains("deleted a table that the catalog no longer has"));
+    cluster.ok("DELETE FROM t");
+}
+
+#[test]
+fn errors_name_the_owner_of_a_key_table() {
+    let cluster = start("");
+    let client = cluster.client();
+    run(&client, "BEGIN; INSERT INTO t VALUES (1, 'a', NULL, 0)").unwrap();
+    cluster.ok("INSERT INTO t VALUES (2, 'A', NULL, 0)");
+    let failure = client.query("COMMIT").map(drop).unwrap_err();
+    assert!(failure.message.contains("table 't'"), "{failure}");
 }
 
 #[test]

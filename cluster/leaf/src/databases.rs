@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use parking_lot::{Mutex, RwLock};
 use stoa_columnstore::disk::LocalDisk;
+use stoa_columnstore::internal::KeyOwners;
 use stoa_columnstore::internal::{Journal, Reserve};
 use stoa_columnstore::{Database, Options, TableDef, ViewBuilder, encode_definition};
 use stoa_rpc::leaf::{DatabaseStatus, InDoubt, MergeStatus, REFERENCE};
@@ -268,11 +269,11 @@ impl Databases {
 
     /// Every copy with its tables, those of REFERENCE tables included.
     pub fn held(&self) -> Vec<HeldCopy> {
-        self.held_with(|_| true)
+        self.held_with(|_, _| true)
     }
 
     /// Every copy, with some of its tables.
-    pub fn held_with(&self, wanted: fn(&TableDef) -> bool) -> Vec<HeldCopy> {
+    pub fn held_with(&self, wanted: fn(&TableDef, &KeyOwners) -> bool) -> Vec<HeldCopy> {
         let open = self.open.read();
         let mut all = Vec::new();
         for (name, parts) in &*open {
@@ -460,8 +461,10 @@ fn check_name(name: &str) -> Result<()> {
 }
 
 /// A copy that acts for a term, with its tables.
-fn held(name: &str, ordinal: u32, term: u64, database: &Database, wanted: fn(&TableDef) -> bool) -> HeldCopy {
-    let tables = database.tables().iter().filter(|table| wanted(&table.def)).map(|table| encode_definition(&table.def)).collect();
+fn held(name: &str, ordinal: u32, term: u64, database: &Database, wanted: fn(&TableDef, &KeyOwners) -> bool) -> HeldCopy {
+    let tables = database.tables();
+    let owners = KeyOwners::of(tables.iter().map(|table| &*table.def));
+    let tables = tables.iter().filter(|table| wanted(&table.def, &owners)).map(|table| encode_definition(&table.def)).collect();
     let (position, bytes) = (sent(database.position()), bytes(database));
     HeldCopy { database: name.to_owned(), ordinal, term, position, bytes, tables }
 }

@@ -465,7 +465,8 @@ impl LeafService for Leaf {
     }
 
     fn dropped_holdings(&self) -> Result<Holdings> {
-        Ok(Holdings { copies: self.databases.held_with(stoa_columnstore::TableDef::is_dropped), ..Holdings::default() })
+        let copies = self.databases.held_with(|def, owners| def.is_dropped() || owners.is_orphan(def));
+        Ok(Holdings { copies, ..Holdings::default() })
     }
 
     fn holdings(&self) -> Result<Holdings> {

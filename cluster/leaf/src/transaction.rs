@@ -420,6 +420,16 @@ impl LeafTransaction for Transaction {
         })
     }
 
+    fn displaced_keys(&self, table: &str, ordinal: u32, key: u32) -> Result<Option<Vec<u8>>> {
+        let keys = self.part(ordinal)?.with(|state| state.transaction.displaced_keys(table, key as usize).map_err(refused))?;
+        keys.as_ref().map(one_chunk).transpose()
+    }
+
+    fn hide_keys(&self, table: &str, ordinal: u32, key: u32, chunk: Vec<u8>) -> Result<()> {
+        let keys = one_batch(chunk)?;
+        self.part(ordinal)?.with(|state| state.transaction.hide_keys(table, key as usize, &keys).map_err(refused))
+    }
+
     fn record_reads(&self) -> Result<()> {
         self.records_reads.store(true, Ordering::Relaxed);
         self.in_all_parts(|transaction| {

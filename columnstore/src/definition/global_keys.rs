@@ -10,6 +10,7 @@
 //!
 //! A key table is named after the identity of its owner and the numbers of its columns, which no rename changes.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, RecordBatch, UInt64Array};
@@ -28,14 +29,19 @@ pub struct GlobalKey<'a> {
     owner: &'a TableDef,
     /// The key in its owner.
     pub key: &'a UniqueKey,
+    /// Its position among the unique keys there.
+    pub number: usize,
 }
 
 /// The global keys of a table. Of keys with the same columns, only the first counts.
 pub fn global_keys(owner: &TableDef) -> impl Iterator<Item = GlobalKey<'_>> {
     owner.unique_keys.iter().enumerate().filter_map(move |(at, key)| {
         let is_global = !owner.reference && owner.shard_key.iter().any(|column| !key.columns.contains(column));
-        (is_global && owner.unique_keys[..at].iter().all(|other| other.columns != key.columns))
-            .then_some(GlobalKey { owner, key })
+        (is_global && owner.unique_keys[..at].iter().all(|other| other.columns != key.columns)).then_some(GlobalKey {
+            owner,
+            key,
+            number: at,
+        })
     })
 }
 
@@ -43,6 +49,22 @@ pub fn global_keys(owner: &TableDef) -> impl Iterator<Item = GlobalKey<'_>> {
 #[must_use]
 pub fn has_global_keys(def: &TableDef) -> bool {
     global_keys(def).next().is_some()
+}
+
+/// The names of the key tables that some tables need.
+pub struct KeyOwners(HashSet<String>);
+
+impl KeyOwners {
+    /// Those of all tables in a partition.
+    pub fn of<'a>(tables: impl IntoIterator<Item = &'a TableDef>) -> KeyOwners {
+        KeyOwners(tables.into_iter().flat_map(global_keys).map(GlobalKey::table_name).collect())
+    }
+
+    /// Whether this is a key table that none of them owns.
+    #[must_use]
+    pub fn is_orphan(&self, def: &TableDef) -> bool {
+        def.kind() == TableKind::GlobalKey && !self.0.contains(&def.name)
+    }
 }
 
 impl GlobalKey<'_> {
@@ -57,7 +79,7 @@ impl GlobalKey<'_> {
     /// The definition of its key table, at version 0. It compares keys as the owner does.
     #[must_use]
     pub fn definition(self) -> TableDef {
-        let GlobalKey { owner, key } = self;
+        let GlobalKey { owner, key, .. } = self;
         let column = |name: &str, ty: &DataType, sql_type: &str| ColumnDef {
             name: name.to_owned(),
             ty: ty.clone(),

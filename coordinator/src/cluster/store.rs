@@ -1,13 +1,14 @@
 //! The tables of a cluster, as sessions use them.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use stoa_admin::{AdminCommand, ResourcePools, UserCommand};
 use stoa_catalog::{Command, Definition, Privilege, Scope};
 use stoa_columnstore::{
     AlterTable, MergeStatus, SchemaChange, StorageRequest, Table, TableDef, TableKind, TableState, encode_definition,
 };
-use stoa_engine::internal::{Account, PlanTarget};
+use stoa_engine::internal::{Account, PlanTarget, StoreStatistics};
 use stoa_engine::{
     ClusterStore, DdlLocks, FileTables, Granted, History, NodeRows, OneTable, Outcome, PlanBasis, Plans, RecycleBin, Result,
     RetryLimit, Rows, Sequences, SessionDefaults, Store, TableCheck, TableLocks, Transaction, existing,
@@ -28,15 +29,6 @@ use super::transaction::ClusterTransaction;
 use super::{Cluster, key_tables};
 use crate::admin::TableClass;
 use crate::admin::users::named_privileges;
-
-/// The statistics of the tables that a session sees.
-struct Statistics<'a>(&'a Cluster);
-
-impl stoa_plan::StatisticsSource for Statistics<'_> {
-    fn table(&self, name: &str) -> Option<TableStatistics> {
-        self.0.statistics(name)
-    }
-}
 
 impl Store for Cluster {
     fn table(&self, name: &str) -> Option<Arc<TableDef>> {
@@ -137,15 +129,18 @@ impl Store for Cluster {
             return lease.run(&self.database, DdlStep::CreateTable(encode_definition(&def)), def.state() == TableState::Live);
         }
         let (def, keys) = key_tables::create(self.newest(def));
-        let _claim = self.shared.admin.claim(&self.database, &def.name)?;
+        let claims = [&def].into_iter().chain(&keys).map(|def| self.shared.admin.claim(&self.database, &def.name));
+        let _claims = claims.collect::<Result<Vec<_>>>()?;
         // What a try leaves on the leaves, the next one removes.
-        let (database, _steady) = self.shared.retry_limit.retry(&CancelToken::default(), || {
+        let created = self.shared.retry_limit.retry(&CancelToken::default(), || {
             // Released between tries, which may be waiting for a leaf to join.
             let steady = def.reference.then(|| self.shared.admin.steady());
-            let database = self.create_on_leaves(&def)?;
+            // Key tables come first, so that the reconciler finds them without their owner after an interruption.
             keys.iter().try_for_each(|key| self.create_on_leaves(key).map(drop))?;
-            Ok((database, steady))
-        })?;
+            Ok((self.create_on_leaves(&def)?, steady))
+        });
+        self.shared.admin.has_missed_drop.fetch_or(created.is_err() && !keys.is_empty(), Ordering::Relaxed);
+        let (database, _steady) = created?;
         let create = |def| Command::CreateTable { database: database.name.clone(), definition: Definition::new(def) };
         let command =
             if keys.is_empty() { create(def) } else { Command::Batch(keys.into_iter().chain([def]).map(create).collect()) };
@@ -254,7 +249,7 @@ impl Store for Cluster {
 
     fn distribute(&self, query: Query) -> Query {
         let level = self.shared.admin.catalog().feature_level.0;
-        stoa_plan::internal::distribute_at_level(query, self.net(), &Statistics(self), level)
+        stoa_plan::internal::distribute_at_level(query, self.net(), &StoreStatistics(self), level)
     }
 
     fn stream(&self, query: &Query, cancel: &CancelToken, progress: &Progress, sink: &mut ResultSink<'_>) -> Result<Profile> {

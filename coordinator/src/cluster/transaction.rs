@@ -8,6 +8,7 @@
 //!
 //! Loads ([`super::load`]) and TRUNCATE are such transactions too.
 
+mod displaced_keys;
 mod global_keys;
 mod ingest;
 mod leaf_writes;
@@ -75,6 +76,9 @@ pub(super) struct ClusterTransaction {
     volume: staging::WriteVolume,
     /// Inserted less deleted rows by table, for statistics. Undone statements stay counted.
     growth: BTreeMap<String, i64>,
+    keyed_writes: displaced_keys::KeyedWrites,
+    /// See [`Transaction::keep_key_entries`].
+    keeps_entries: bool,
     /// The copies of the REFERENCE tables, once it changes them.
     copies: OnceLock<Vec<Place>>,
     /// Tables of the statement's own.
@@ -122,6 +126,8 @@ impl ClusterTransaction {
             inserted: 0,
             volume: staging::WriteVolume::default(),
             growth: BTreeMap::new(),
+            keyed_writes: displaced_keys::KeyedWrites::default(),
+            keeps_entries: false,
             copies: OnceLock::new(),
             files: FileTables::default(),
             reads: None,
@@ -197,7 +203,11 @@ impl ClusterTransaction {
         Ok(def.ok_or_else(|| stoa_columnstore::Error::NoSuchTable(table.to_owned()))?)
     }
 
-    fn note_growth(&mut self, def: &TableDef, added: u64, removed: u64) {
+    fn note_write(&mut self, def: &TableDef, added: u64, removed: u64) {
+        // Earlier writes have locked their keys before the read view.
+        if self.participants.read_view.is_some() {
+            self.keyed_writes.note_write(def);
+        }
         let rows = self.growth.entry(def.name.clone()).or_default();
         *rows = rows.saturating_add_unsigned(added).saturating_sub_unsigned(removed);
     }
@@ -331,6 +341,10 @@ impl Transaction for ClusterTransaction {
         self.add(table, (batch, &[]), true, None)
     }
 
+    fn keep_key_entries(&mut self, keeps: bool) {
+        self.keeps_entries = keeps;
+    }
+
     fn duplicates(&self, table: &str, batch: &RecordBatch) -> Result<Vec<(usize, u64)>> {
         self.find_duplicates(table, batch)
     }
@@ -432,7 +446,8 @@ impl Transaction for ClusterTransaction {
 
     fn rewind(&mut self) -> Result<()> {
         self.check_read_view()?;
-        Ok(self.participants.rewind()?)
+        self.participants.rewind()?;
+        displaced_keys::hide(self)
     }
 
     fn tables_read(&self) -> Vec<String> {
@@ -450,6 +465,7 @@ impl Transaction for ClusterTransaction {
     }
 
     fn undo(&mut self) {
+        self.keyed_writes.note_undo();
         self.participants.mark(Mark::Undo);
     }
 
@@ -458,6 +474,7 @@ impl Transaction for ClusterTransaction {
     }
 
     fn undo_to(&mut self, number: u32) {
+        self.keyed_writes.note_undo();
         self.participants.mark(Mark::UndoTo(number));
     }
 

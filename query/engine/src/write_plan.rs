@@ -32,6 +32,8 @@ pub(crate) struct WritePlan {
     pub placement: Placement,
     /// Tried before the placement, if leaves can run the plan in one call.
     pub small: Option<SmallPlan>,
+    /// It changes no entry of a global key.
+    pub keeps_entries: bool,
 }
 
 /// The statement, which decides how its counts are reported.

@@ -62,6 +62,20 @@ fn point_statements_call_one_leaf(cluster: &LinkedCluster) {
     }
 }
 
+fn updates_that_keep_global_keys_call_one_leaf(cluster: &LinkedCluster) {
+    cluster.ok("CREATE TABLE g (id BIGINT PRIMARY KEY, email TEXT UNIQUE, n BIGINT, m BIGINT, UNIQUE (id, m))");
+    cluster.ok("INSERT INTO g SELECT id, 'e' || id, 0, 0 FROM t");
+    for list in ["n = n + 1", "m = m + 1"] {
+        check(cluster, TRANSACTION_CALLS, |id| format!("UPDATE g SET {list} WHERE id = {id}"), |calls| calls == [1]);
+    }
+    // These run in the session, and still reach only the leaf of their row.
+    for id in 10..20 {
+        let before = counters(cluster, TRANSACTION_CALLS);
+        cluster.ok(&format!("/* dialect: mysql */ UPDATE g SET n = n + 1 + sleep(0) WHERE id = {id}"));
+        assert_eq!(counters(cluster, TRANSACTION_CALLS).iter().zip(&before).filter(|(now, then)| now != then).count(), 1);
+    }
+}
+
 /// A commit takes at most two calls per leaf: the prepare, and the decision or the release of locks.
 fn transactions_make_one_call_per_statement(cluster: &LinkedCluster) {
     let pair = |id| format!("SELECT n FROM t WHERE id = {id}; UPDATE t SET n = n + 1 WHERE id = {id}");
@@ -120,6 +134,7 @@ fn check_all(leaves: usize) {
     let cluster = start(1, leaves, &[]);
     point_statements_call_one_leaf(&cluster);
     transactions_make_one_call_per_statement(&cluster);
+    updates_that_keep_global_keys_call_one_leaf(&cluster);
     calls_overlap(&cluster);
 }
 

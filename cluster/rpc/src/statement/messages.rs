@@ -104,6 +104,12 @@ fn write_step(from: &Step, sends: SendsPlan<'_>, mut to: step::Builder<'_>) -> R
         Step::Read { table, ordinal, addresses } => placed(table, *ordinal, to).set_read(&addresses[..])?,
         Step::Stage => to.set_stage(()),
         Step::Truncate { table, ordinal } => placed(table, *ordinal, to).set_truncate(()),
+        Step::DisplacedKeys { table, ordinal, key } => placed(table, *ordinal, to).set_displaced_keys(*key),
+        Step::HideKeys { table, ordinal, key, chunk } => {
+            let mut to = placed(table, *ordinal, to).init_hide_keys();
+            to.set_key(*key);
+            to.set_chunk(chunk);
+        }
         Step::Query { plan, locks: None } => write_plan(plan, sends, to.init_query().init_plan())?,
         Step::Query { plan, locks: Some(ResultLocks { table, limit }) } => {
             let mut to = placed(table, 0, to).init_query();
@@ -141,6 +147,8 @@ fn read_step(from: step::Reader<'_>) -> Result<Step> {
         step::Read(addresses) => Step::Read { table, ordinal, addresses: addresses?.iter().collect() },
         step::Stage(()) => Step::Stage,
         step::Truncate(()) => Step::Truncate { table, ordinal },
+        step::DisplacedKeys(key) => Step::DisplacedKeys { table, ordinal, key },
+        step::HideKeys(from) => Step::HideKeys { table, ordinal, key: from.get_key(), chunk: from.get_chunk()?.to_vec() },
         step::Query(query) => {
             let locks = from.has_table().then(|| ResultLocks { table, limit: query.get_locked_rows() });
             Step::Query { plan: read_plan(query.get_plan()?)?, locks }

@@ -17,6 +17,8 @@ pub enum Step {
     Duplicates { table: String, ordinal: u32, rows: NumberedRows },
     Read { table: String, ordinal: u32, addresses: Vec<u64> },
     Truncate { table: String, ordinal: u32 },
+    DisplacedKeys { table: String, ordinal: u32, key: u32 },
+    HideKeys { table: String, ordinal: u32, key: u32, chunk: Vec<u8> },
     Query { plan: PlanCall, locks: Option<ResultLocks> },
     Write(Box<WriteRequest>),
     Stage,
@@ -119,6 +121,10 @@ impl Step {
             Step::Duplicates { table, ordinal, rows } => on.duplicates(&table, ordinal, rows).map(Output::Duplicates),
             Step::Read { table, ordinal, addresses } => on.read(&table, ordinal, &addresses).map(Output::Rows),
             Step::Truncate { table, ordinal } => on.truncate(&table, ordinal).map(nothing),
+            Step::DisplacedKeys { table, ordinal, key } => {
+                on.displaced_keys(&table, ordinal, key).map(|chunk| chunk.map_or(Output::Nothing, Output::Rows))
+            }
+            Step::HideKeys { table, ordinal, key, chunk } => on.hide_keys(&table, ordinal, key, chunk).map(nothing),
             Step::Query { plan, locks } => on.query_small(plan, locks),
             Step::Write(request) => on.write_small(*request),
             Step::Stage => on.stage().map(|is_staged| if is_staged { Output::Nothing } else { Output::Declined }),
@@ -146,7 +152,9 @@ impl Step {
             Step::Delete { addresses, .. } | Step::Read { addresses, .. } | Step::Lock(LockRequest::Rows { addresses, .. }) => {
                 8 * addresses.len()
             }
-            Step::DeleteSet { rows: bytes, .. } | Step::DeleteRows { chunk: bytes, .. } => bytes.len(),
+            Step::DeleteSet { rows: bytes, .. } | Step::DeleteRows { chunk: bytes, .. } | Step::HideKeys { chunk: bytes, .. } => {
+                bytes.len()
+            }
             Step::Duplicates { rows, .. } => rows.chunk.len(),
             _ => 0,
         }

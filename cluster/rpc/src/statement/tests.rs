@@ -119,6 +119,16 @@ fn a_request_with_every_step_and_mark() {
 }
 
 #[test]
+fn a_request_with_the_steps_for_global_keys() {
+    let steps = vec![
+        Step::DisplacedKeys { table: "t".into(), ordinal: 1, key: 2 },
+        Step::HideKeys { table: "t".into(), ordinal: 3, key: 4, chunk: vec![5] },
+    ];
+    let stored = golden::<wire::request::Owned>("request_global_keys", |to| write_steps(&steps, &|_| true, to.init_steps(2)));
+    assert_eq!(decode::<wire::request::Owned, _>(&stored, |from| read_steps(from.get_steps()?)).unwrap(), steps);
+}
+
+#[test]
 fn a_reply_with_every_output() {
     let outputs = vec![
         Output::Nothing,

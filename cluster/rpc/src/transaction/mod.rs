@@ -163,6 +163,24 @@ pub trait LeafTransaction: Send + Sync {
         Err(unsupported("read views"))
     }
 
+    /// A chunk with the values of a global key whose older rows may be in the read view of another partition. Only a step calls it.
+    ///
+    /// # Errors
+    /// If the transaction has ended; storage errors.
+    #[doc(hidden)]
+    fn displaced_keys(&self, _table: &str, _ordinal: u32, _key: u32) -> Result<Option<Vec<u8>>> {
+        Err(unsupported("read views"))
+    }
+
+    /// Hides the rows of the read view that have the keys in such a chunk. Only a step calls it.
+    ///
+    /// # Errors
+    /// If the transaction has ended, or the key has other columns; storage errors.
+    #[doc(hidden)]
+    fn hide_keys(&self, _table: &str, _ordinal: u32, _key: u32, _chunk: Vec<u8>) -> Result<()> {
+        Err(unsupported("read views"))
+    }
+
     /// Makes [`LockRequest::Validate`] also check what later queries and key probes read. Requires feature level 2.
     ///
     /// # Errors

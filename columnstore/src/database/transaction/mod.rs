@@ -4,6 +4,7 @@
 //! added (Berenson et al., "A Critique of ANSI SQL Isolation Levels", 1995).
 
 mod commit_protocol;
+mod displaced_keys;
 mod locking;
 mod read_validation;
 mod read_view;

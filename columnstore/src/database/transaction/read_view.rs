@@ -4,6 +4,7 @@
 //! A query sees the rows of the read view that the transaction has not replaced, and the rows that it has inserted. Each write therefore
 //! *hides* the older versions of its rows, which it finds by address if they are the same row, and otherwise by the table's identity key.
 //! Where that cannot give a consistent table, the write still succeeds and only a later query of the table fails.
+//! On a cluster, an older version can be in another partition: see [`super::displaced_keys`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,15 +14,15 @@ use parking_lot::Mutex;
 use roaring::RoaringTreemap;
 use stoa_schema::names::TableName;
 
+use super::displaced_keys::visit_keys;
 use super::write_set::{HiddenRows, TableChanges, forwarding_addresses};
 use super::{IN_DOUBT_TIMEOUT, Transaction};
 use crate::database::snapshots::View;
 use crate::table::Table;
 use crate::table::address::RowLocation;
-use crate::table::committed_rows::{batches, visit_rows};
 use crate::table::keys::SoughtKeys;
 use crate::table::row_set::{RowSet, segment_addresses};
-use crate::{Error, Reads, Result};
+use crate::{Error, Reads, Result, TableKind};
 
 pub(super) struct ReadView {
     snapshot: View,
@@ -111,7 +112,7 @@ impl Transaction {
     }
 
     /// The version of a table in the read view, if queries can see changes of it there.
-    fn old_version(&self, table: &Table) -> Result<Option<Arc<Table>>> {
+    pub(super) fn old_version(&self, table: &Table) -> Result<Option<Arc<Table>>> {
         self.read_view.as_ref().filter(|_| !table.def.is_temporary()).map_or(Ok(None), |view| view.version_of(table))
     }
 
@@ -129,15 +130,9 @@ impl Transaction {
             if rows.is_empty() {
                 continue;
             }
-            if let Some(number) = old.def.identity_key() {
-                let (key, reads) = (&old.def.unique_keys[number].columns, Reads::of(base));
-                for addresses in batches(&rows) {
-                    visit_rows(base, key, &addresses, &mut |_, values| {
-                        hidden.rows |= find(&old, *partition, number, values)?;
-                        Ok(())
-                    })?;
-                }
-                reads.check()?;
+            hidden.add_unmatched(&old, base, &rows)?;
+            if let Some(number) = identity_key(&old) {
+                visit_keys(base, number, &rows, &mut |values| hidden.add_key(&old, *partition, number, values))?;
                 continue;
             }
             let forwards = forwarding_addresses(&self.database);
@@ -161,8 +156,7 @@ impl Transaction {
         for (partition, columns) in parts.iter().filter(|(at, _)| !Arc::ptr_eq(&old.partitions[*at], &base.partitions[*at])) {
             for (number, key) in old.def.unique_keys.iter().enumerate() {
                 let values = key.columns.iter().map(|column| Arc::clone(&columns[*column as usize])).collect();
-                let found = if old.def.identity_key() == Some(number) { &mut hidden.rows } else { &mut hidden.duplicates };
-                *found |= find(&old, *partition, number, values)?;
+                hidden.add_key(&old, *partition, number, values)?;
             }
         }
         Ok(hidden)
@@ -170,6 +164,16 @@ impl Transaction {
 }
 
 impl HiddenRows {
+    /// Adds the rows in a partition of the read view that have these values of a unique key.
+    pub(super) fn add_key(&mut self, old: &Arc<Table>, partition: usize, number: usize, values: Vec<ArrayRef>) -> Result<()> {
+        let (def, reads) = (&old.def, Reads::of(old));
+        let sought = SoughtKeys::of_key(def, &def.unique_keys[number].columns, values);
+        let found = sought.find(def, number, &old.partitions[partition])?;
+        let rows = if identity_key(old) == Some(number) { &mut self.rows } else { &mut self.duplicates };
+        rows.extend(found.into_iter().map(|(_, place)| place.address(old.ordinal(partition))));
+        reads.check()
+    }
+
     /// Moves the rows here that the read view has at the same address. Addresses are not reused, so a live row was live then.
     fn take_same(&mut self, old: &Table, partition: usize, rows: &mut RoaringTreemap) {
         let (part, ordinal, all) = (&old.partitions[partition], old.ordinal(partition), rows.clone());
@@ -184,10 +188,7 @@ impl HiddenRows {
     }
 }
 
-/// The addresses of the rows in a partition that have these values of a unique key.
-fn find(table: &Arc<Table>, partition: usize, key: usize, values: Vec<ArrayRef>) -> Result<RoaringTreemap> {
-    let (def, reads) = (&table.def, Reads::of(table));
-    let found = SoughtKeys::of_key(def, &def.unique_keys[key].columns, values).find(def, key, &table.partitions[partition])?;
-    reads.check()?;
-    Ok(found.into_iter().map(|(_, place)| place.address(table.ordinal(partition))).collect())
+/// The key by which newer rows hide older ones. Entries of a key table are not versions of each other: they may stand for different rows.
+fn identity_key(table: &Table) -> Option<usize> {
+    table.def.identity_key().filter(|_| table.def.kind() != TableKind::GlobalKey)
 }

@@ -65,6 +65,8 @@ pub(super) struct HiddenRows {
     pub duplicates: RoaringTreemap,
     /// The older version of a deleted row cannot be identified.
     pub is_incomplete: bool,
+    /// Values of global keys, each with the number of its key, that deleted rows had and the read view lacks.
+    pub unmatched: Vec<(usize, Vec<ArrayRef>)>,
 }
 
 impl TableChanges {
@@ -85,6 +87,7 @@ impl TableChanges {
             hidden.rows |= more.rows;
             hidden.duplicates |= more.duplicates;
             hidden.is_incomplete |= more.is_incomplete;
+            hidden.unmatched.extend(more.unmatched);
         }
     }
 

@@ -1,7 +1,7 @@
 //! Keeps the key tables of global keys exact: an entry is inserted and deleted in the same statement as its row.
 //!
 //! Equal keys meet in one partition of the key table, whose unique key, locks and conflict checks therefore hold for the whole cluster.
-//! Only updates that keep all keys and the shard key bypass this module: the engine plans no other write of such a table for the leaves.
+//! Only updates that keep the global keys and the shard key bypass this module: the engine plans no other write of such a table for the leaves.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

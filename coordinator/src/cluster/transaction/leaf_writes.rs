@@ -112,7 +112,7 @@ impl ClusterTransaction {
             self.touch(written.ordinals.into_iter().map(|ordinal| (address.clone(), ordinal)));
         }
         self.volume.rows += if is_staged { 0 } else { counts.inserted + counts.updated };
-        self.note_growth(def, counts.inserted, counts.removed.saturating_sub(counts.updated));
+        self.note_write(def, counts.inserted, counts.removed.saturating_sub(counts.updated));
         session.note_upserted_ids(ids);
         if !write.operator.returned.is_empty() {
             fetch_returned(open, session, cancel)?;

@@ -166,6 +166,6 @@ fn send(
         *run.plan.last_counts.lock() = outcome.counts;
     }
     transaction.volume.rows += inserted + updated;
-    transaction.note_growth(def, inserted, removed.saturating_sub(updated));
+    transaction.note_write(def, inserted, removed.saturating_sub(updated));
     Ok(Some(outcome))
 }

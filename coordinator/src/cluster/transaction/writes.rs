@@ -53,7 +53,7 @@ impl ClusterTransaction {
             } else {
                 self.split(&def, &batch)?
             };
-            let (mut calls, keys) = (Calls::new(), entries(self, &def, &batch)?);
+            let (mut calls, keys) = (Calls::new(), if self.keeps_entries { vec![] } else { entries(self, &def, &batch)? });
             self.plan_inserts(&mut calls, Routed { def: def.clone(), rows: batch.clone(), parts }, (first, numbers), keeps_keys)?;
             keys.into_iter().try_for_each(|key| self.plan_inserts(&mut calls, key, (first, numbers), false))?;
             let added = self.change(calls, vec![], commits.filter(|_| first + ROWS_AT_ONCE >= all.num_rows()));
@@ -63,7 +63,7 @@ impl ClusterTransaction {
             added?;
             self.inserted += batch.num_rows() as u64;
         }
-        self.note_growth(&def, all.num_rows() as u64, 0);
+        self.note_write(&def, all.num_rows() as u64, 0);
         Ok(all.num_rows() as u64)
     }
 
@@ -107,12 +107,12 @@ impl ClusterTransaction {
     pub(super) fn remove(&mut self, table: &str, rows: &RowSet) -> Result<u64> {
         self.usable()?;
         let def = self.def(table)?;
-        if def.reference || has_global_keys(&def) {
+        if def.reference || has_global_keys(&def) && !self.keeps_entries {
             rows.chunks(ROWS_AT_ONCE).try_for_each(|addresses| self.remove_with_values(&def, &addresses))?;
         } else {
             self.remove_by_address(&def, rows)?;
         }
-        self.note_growth(&def, 0, rows.len());
+        self.note_write(&def, 0, rows.len());
         Ok(rows.len())
     }
 

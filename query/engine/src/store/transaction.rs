@@ -336,6 +336,10 @@ pub trait Transaction: Send {
         Err(unsupported("READ COMMITTED"))
     }
 
+    /// While this is set, deleted rows are inserted again with the same global keys and shard key, so key tables need no change.
+    #[doc(hidden)]
+    fn keep_key_entries(&mut self, _keeps: bool) {}
+
     /// Checks that [`Transaction::rewind`] is supported.
     ///
     /// # Errors

@@ -232,7 +232,12 @@ impl Execution<'_> {
         };
         let counts = match self.upsert_small(host, transaction, &operator)? {
             Some(outcome) => outcome.rows.iter().try_for_each(|rows| returns(0, rows)).map(|()| outcome.counts)?,
-            None => operator.apply(&mut Target { transaction, def: host.def }, host, &mut returns)?,
+            None => {
+                transaction.keep_key_entries(plan.keeps_entries);
+                let applied = operator.apply(&mut Target { transaction, def: host.def }, host, &mut returns);
+                transaction.keep_key_entries(false);
+                applied?
+            }
         };
         Ok((counts, returned.finish()?))
     }

@@ -258,12 +258,13 @@ impl<'a> Compiler<'a> {
         placement: Placement,
     ) -> Result<Compiled> {
         let small = placement::small_plan(self.queries.store(), &self.def, &draft, steps, &source);
+        let keeps_entries = placement::keeps_entries(&self.def, &draft);
         let Draft { verb, set_list, mut options, mut valid_json, returning, .. } = draft;
         options.assigned_ids.extend(set_list.into_iter().flat_map(|set_list| set_list.assigned_ids));
         // Rules may replace the values of the source.
         valid_json.retain(|ordinal| self.def.computed(*ordinal).is_none());
         let program = Arc::new(WriteProgram::compile(self.def, steps, options, &self.ctx)?);
-        let plan = WritePlan { verb, source, program, valid_json, returning, placement, small };
+        let plan = WritePlan { verb, source, program, valid_json, returning, placement, small, keeps_entries };
         if plan.queries().into_iter().any(has_generator) {
             self.queries.mark_single_use();
         }

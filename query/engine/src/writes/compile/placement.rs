@@ -5,7 +5,7 @@
 //! It also stays there if it changes the entries of global keys, which the transaction maintains.
 
 use arrow::datatypes::DataType;
-use stoa_columnstore::internal::has_global_keys;
+use stoa_columnstore::internal::global_keys;
 use stoa_columnstore::{ColumnDef, Computed, TableDef, TableKind, encode_definition};
 use stoa_exec::write::internal::runs_in_stages;
 use stoa_exec::write::{RowProgram, WriteCounts, id_columns};
@@ -28,8 +28,16 @@ pub(crate) fn leaves_run(store: &dyn Store, program: &Query) -> bool {
 }
 
 /// Whether leaves can write to a table, and run the rules and SET lists of these steps.
-pub(crate) fn has_leaf_operator(store: &dyn Store, def: &TableDef, steps: &[WriteStep]) -> bool {
-    !def.reference && def.kind() == TableKind::Table && leaves_run_steps(store, def, steps)
+pub(super) fn has_leaf_operator(store: &dyn Store, def: &TableDef, draft: &Draft<'_>, steps: &[WriteStep]) -> bool {
+    !def.reference && def.kind() == TableKind::Table && keeps_entries(def, draft) && leaves_run_steps(store, def, steps)
+}
+
+/// Whether a statement leaves the key tables of all global keys as they are.
+pub(super) fn keeps_entries(def: &TableDef, draft: &Draft<'_>) -> bool {
+    let keeps = |key: &[u32], clause: &Clause<'_>| {
+        matches!(clause.kind, WriteKind::Update { .. }) && is_in_place(def, clause) && !may_change(def, clause.columns, key)
+    };
+    global_keys(def).all(|global| draft.clauses.iter().all(|clause| keeps(&global.key.columns, clause)))
 }
 
 fn leaves_run_steps(store: &dyn Store, def: &TableDef, steps: &[WriteStep]) -> bool {
@@ -54,9 +62,7 @@ fn leaves_run_steps(store: &dyn Store, def: &TableDef, steps: &[WriteStep]) -> b
                 && !def.columns.iter().any(ColumnDef::is_interval)
         }) && assignments.iter().all(|(set_list, _)| leaves_run(store, set_list))
     };
-    let keeps_keys = |step: &WriteStep| matches!(step.kind, WriteKind::Update { keeps_keys: true, .. });
     store.has_leaf_writes()
-        && (!has_global_keys(def) || steps.iter().all(keeps_keys))
         && matches!(def.kind(), TableKind::Table | TableKind::Sequence { .. })
         && steps.iter().all(is_supported)
 }
@@ -70,7 +76,8 @@ pub(super) fn small_plan(
     source: &Source,
 ) -> Option<SmallPlan> {
     let ([clause], none) = (&draft.clauses[..], WriteCounts::default()) else { return None };
-    let is_supported = leaves_run_steps(store, def, steps) && store.deployment().leaves_run_whole_plans();
+    let is_supported =
+        keeps_entries(def, draft) && leaves_run_steps(store, def, steps) && store.deployment().leaves_run_whole_plans();
     (is_supported && draft.verb != Verb::Merge && !needs_session(draft)).then_some(())?;
     let (source, counts) = match (&clause.kind, source) {
         (WriteKind::Upsert(_), Source::Literals(_) | Source::Query(_)) if def.reference || !def.shard_key.is_empty() => {
@@ -106,7 +113,7 @@ fn is_in_place(def: &TableDef, clause: &Clause<'_>) -> bool {
 }
 
 pub(super) fn choose(queries: &Queries, def: &TableDef, draft: &Draft<'_>, steps: &[WriteStep], source: &Query) -> Placement {
-    let leaves = has_leaf_operator(queries.store(), def, steps).then(|| on_leaves(queries, def, draft, steps, source));
+    let leaves = has_leaf_operator(queries.store(), def, draft, steps).then(|| on_leaves(queries, def, draft, steps, source));
     leaves.flatten().map_or(Placement::Session, |leaves| Placement::Leaves(Box::new(leaves)))
 }
 
@@ -135,9 +142,6 @@ fn on_leaves(queries: &Queries, def: &TableDef, draft: &Draft<'_>, steps: &[Writ
     }
     let inputs = vec![leaf_input(source, clauses.iter().all(|clause| ignores_order(def, clause, returns)))?];
     let in_place = clauses.iter().all(|clause| is_in_place(def, clause));
-    if !in_place && has_global_keys(def) {
-        return None;
-    }
     let writes_generated = clauses.iter().filter(|clause| clause.inserts()).any(|clause| {
         def.columns.iter().enumerate().any(|(ordinal, column)| is_generated(def, ordinal) && is_named(clause.columns, column))
     });

@@ -51,7 +51,9 @@ pub(crate) fn compile_batches(
     let mut steps = compiler.steps(&draft)?;
     steps.iter_mut().for_each(|step| step.rules = None);
     let mut placement = Placement::Session;
-    if has_leaf_operator(queries.store(), &compiler.def, &steps) && !draft.set_list.as_ref().is_some_and(SetList::needs_session) {
+    if has_leaf_operator(queries.store(), &compiler.def, &draft, &steps)
+        && !draft.set_list.as_ref().is_some_and(SetList::needs_session)
+    {
         let operator = LeafOperator { steps: steps.clone(), ..LeafOperator::default() };
         let write = DistributedWrite { table, operator, inputs: vec![], in_place: false };
         placement = Placement::Leaves(Box::new(LeafPlan { write, sequences: vec![], writes_generated: false }));
