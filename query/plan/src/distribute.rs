@@ -20,6 +20,7 @@ mod hash_key;
 mod join_keys;
 pub(crate) mod joins;
 mod limits;
+pub(crate) mod local;
 pub(crate) mod old_leaves;
 mod relays;
 pub mod shared;
@@ -134,13 +135,6 @@ impl Placing<'_> {
 #[must_use]
 pub fn distribute(query: Query) -> Query {
     distribute_on(query, Net::ONE.into(), false)
-}
-
-/// As [`distribute`], with the statistics that reveal index joins.
-#[doc(hidden)]
-#[must_use]
-pub fn distribute_locally(query: Query, statistics: &dyn StatisticsSource) -> Query {
-    distribute_on(query, Placing { indexes: Some(statistics), ..Net::ONE.into() }, false)
 }
 
 /// `keeps`: leaves may keep rows of shared subplans.

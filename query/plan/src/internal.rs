@@ -3,7 +3,7 @@
 pub use crate::codec::cached::{EncodedPlan, SmallWrite, decode_arguments, decode_cached, encode_arguments};
 pub use crate::copies::evaluate_copies_once;
 pub use crate::cost::{COSTS, CostModel};
-pub use crate::distribute::distribute_locally;
+pub use crate::distribute::local::distribute_locally;
 pub use crate::distribute::old_leaves::distribute_at_level;
 pub use crate::optimizer::limit_pushdown::page_bounds;
 pub use crate::repeatability::has_volatile_calls;
