@@ -5,6 +5,7 @@
 
 mod carry_over;
 mod commit_protocol;
+mod displaced_keys;
 mod locking;
 mod read_validation;
 mod read_view;

@@ -67,6 +67,8 @@ pub(super) struct HiddenRows {
     pub duplicates: RoaringTreemap,
     /// The older version of a deleted row cannot be identified.
     pub is_incomplete: bool,
+    /// Values of global keys, each with the number of its key, that deleted rows had and the read view lacks.
+    pub unmatched: Vec<(usize, Vec<ArrayRef>)>,
 }
 
 impl TableChanges {
@@ -87,6 +89,7 @@ impl TableChanges {
             hidden.rows |= more.rows;
             hidden.duplicates |= more.duplicates;
             hidden.is_incomplete |= more.is_incomplete;
+            hidden.unmatched.extend(more.unmatched);
         }
     }
 
