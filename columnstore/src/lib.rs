@@ -71,8 +71,8 @@ pub mod internal {
     pub use crate::segment::NewFile;
     pub use crate::segment::collated_filter::CollatedFilter;
     pub use crate::segment::index_reader::IndexReader;
-    pub use crate::table::address::segment_of_address;
     pub use crate::segment::pinned_footer::PinnedFooter;
+    pub use crate::table::address::segment_of_address;
     pub use crate::table::bounds::ColumnBounds;
     pub use crate::values::widening::widens;
 }

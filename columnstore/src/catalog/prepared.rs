@@ -137,8 +137,10 @@ impl Catalog {
                 }
                 Change::Attach { segments, .. } => {
                     for entry in &mut *segments {
-                        let committed = self.existing(id)?.partitions.get(partition).map_or(&part, Arc::as_ref);
-                        let stored = self.files.stored(&def, (id, partition), entry, &[committed, &part]);
+                        let committed = self.existing(id)?.partitions.get(partition).map(Arc::as_ref);
+                        let others = self.prepared.values().flat_map(|other| &other.added).map(|(_, _, added)| added);
+                        let known = Vec::from_iter(committed.into_iter().chain(others).chain([&part]));
+                        let stored = self.files.stored(&def, (id, partition), entry, &known);
                         entry.segment = Some(Arc::clone(&stored.segment));
                         part.segments.push(stored);
                     }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::persistent_map::PersistentMap;
-use crate::table::{Partition, Table};
+use crate::table::{Partition, Table, distinct_files};
 
 #[derive(Clone, Default)]
 pub(crate) struct Tables {
@@ -34,8 +34,8 @@ impl Totals {
             other.and_then(|other| other.partitions.get(number)).is_some_and(|other| Arc::ptr_eq(part, other))
         };
         for (_, part) in table.partitions.iter().enumerate().filter(|(number, part)| !is_shared(*number, part)) {
-            self.segment_bytes =
-                part.segments.iter().map(|stored| stored.segment.bytes_on_disk()).fold(self.segment_bytes, apply);
+            let files = distinct_files(part.segments.iter().map(|stored| &stored.segment));
+            self.segment_bytes = files.map(|file| file.fingerprint().length).fold(self.segment_bytes, apply);
             self.unflushed = apply(self.unflushed, u64::from(part.memory.rows() > 0));
         }
         self.expiring = apply(self.expiring, u64::from(table.def.ttl().is_some()));

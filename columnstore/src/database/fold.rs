@@ -39,7 +39,7 @@ pub(super) struct Fold<'a> {
 pub(super) fn of_siblings<'a>(part: &'a Partition, options: &Options) -> Result<Option<Fold<'a>>> {
     let patched = part.segments.iter().filter(|stored| !stored.segment.bases().is_empty());
     let mut groups = BTreeMap::from_iter(patched.map(|stored| (stored.segment.root().id(), Vec::new())));
-    for stored in &part.segments {
+    for stored in part.segments.iter().filter(|stored| stored.rows() > 0) {
         groups.get_mut(&stored.segment.root().id()).into_iter().for_each(|group| group.push(stored));
     }
     for mut segments in groups.into_values().filter(|group| group.len() > 1) {
@@ -49,15 +49,17 @@ pub(super) fn of_siblings<'a>(part: &'a Partition, options: &Options) -> Result<
         let changed = Vec::from_iter((0..first.ordinals() as u32).filter(differs));
         let live = segments.iter().fold(RoaringBitmap::new(), |all, stored| all | stored.live());
         let are_disjoint = live.len() == segments.iter().map(|stored| stored.rows()).sum::<u64>();
-        if are_disjoint && !changed.is_empty() && fits(first, &changed, options)? {
+        if are_disjoint && !changed.is_empty() && fits(&segments, &changed, options)? {
             return Ok(Some(Fold { segments, versions: vec![], changed }));
         }
     }
     Ok(None)
 }
 
-fn fits(segment: &crate::Segment, changed: &[u32], options: &Options) -> Result<bool> {
-    Ok(patch::peak_bytes(segment, changed)? <= options.merge_memory.min(options.segment_bytes as u64))
+/// Rows in memory need not be counted: a fold pays only if it needs about as much memory as their plain flush.
+fn fits(segments: &[&Stored], changed: &[u32], options: &Options) -> Result<bool> {
+    let peak = segments.iter().map(|stored| patch::peak_bytes(&stored.segment, changed)).sum::<Result<u64>>()?;
+    Ok(peak <= options.merge_memory.min(options.segment_bytes as u64))
 }
 
 /// The folds that write less than a plain flush of the rows below `through` does.
@@ -80,7 +82,7 @@ pub(super) fn of_memory<'a>(database: &Database, def: &TableDef, part: &'a Parti
         let pays = has_room
             && stored.segment.files().all(|file| !file.is_damaged())
             && patch::pays(database, def, &stored.segment, &changed, rows.len(), margin).ok()?
-            && fits(&stored.segment, &changed, options).ok()?;
+            && fits(&[stored], &changed, options).ok()?;
         pays.then(|| Fold { segments: vec![stored], versions, changed })
     };
     by_segment.into_iter().filter_map(fold).collect()

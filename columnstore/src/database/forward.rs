@@ -58,7 +58,7 @@ impl Forward {
             return;
         }
         let permuted = (0..).zip(&self.destination).filter(|(_, to)| positions.contains(u64::from(**to))).map(|(at, _)| at);
-        let kept = positions.iter().map(|at| at as usize).filter(|at| *at >= self.destination.len());
+        let kept = positions.iter().map(|at| at as usize).filter(|at| (self.destination.len()..self.sources.rows).contains(at));
         rows.extend(permuted.chain(kept).map(|at| self.sources.place(at).address(ordinal)));
     }
 

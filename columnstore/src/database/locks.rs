@@ -12,6 +12,7 @@ use std::time::Instant;
 
 use arrow::array::ArrayRef;
 use parking_lot::{Mutex, MutexGuard};
+use roaring::RoaringBitmap;
 use stoa_error::Cause;
 use stoa_scheduler::internal::Parker;
 
@@ -285,8 +286,8 @@ impl Database {
             }
             Change::Attach { segments, .. } => {
                 let foreign: Vec<Target> = self.locks.lock().foreign(owner, table.id).collect();
-                for segment in segments.iter().filter_map(|entry| entry.segment.as_ref()) {
-                    if has_any_key(table, segment, &foreign)? {
+                for (segment, deleted) in segments.iter().filter_map(|entry| Some((entry.segment.as_ref()?, &entry.deleted))) {
+                    if has_any_key(table, (segment, deleted), &foreign)? {
                         return Ok(true);
                     }
                 }
@@ -297,8 +298,8 @@ impl Database {
     }
 }
 
-/// Whether a segment has a row with one of these keys, which ascend.
-fn has_any_key(table: &Table, segment: &Segment, targets: &[Target]) -> Result<bool> {
+/// Whether a segment has a live row with one of these keys, which ascend.
+fn has_any_key(table: &Table, (segment, deleted): (&Segment, &RoaringBitmap), targets: &[Target]) -> Result<bool> {
     for (number, key) in (0..).zip(&table.def.unique_keys) {
         let hash = |target: &Target| match *target {
             Target::Key(key, hash) if key == number => Some(hash),
@@ -306,11 +307,12 @@ fn has_any_key(table: &Table, segment: &Segment, targets: &[Target]) -> Result<b
         };
         let hashes: Vec<u64> = targets.iter().filter_map(hash).collect();
         let candidates = if hashes.is_empty() { Some(vec![]) } else { segment.index_rows(&key.columns, &hashes, usize::MAX) };
-        let values = match candidates {
-            Some(rows) if rows.is_empty() => continue,
-            Some(rows) => read_rows(segment, &key.columns, &rows)?,
-            None => segment.whole(&key.columns)?,
-        };
+        let mut rows = candidates.unwrap_or_else(|| (0..segment.rows() as u32).collect());
+        rows.retain(|row| !deleted.contains(*row));
+        if rows.is_empty() {
+            continue;
+        }
+        let values = read_rows(segment, &key.columns, &rows)?;
         if shard_hashes(&table.def.comparison_keys(&key.columns, values)).iter().any(|hash| hashes.binary_search(hash).is_ok()) {
             return Ok(true);
         }

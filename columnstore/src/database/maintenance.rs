@@ -20,7 +20,6 @@ use super::prepared_deletes::MovedRows;
 use super::rewrite::RewriteJob;
 use super::tasks::{Maintenance, Task};
 use crate::catalog::Catalog;
-use crate::definition::TableDef;
 use crate::options::{Durability, Options};
 use crate::table::{Partition, Table};
 use crate::{Error, Result};
@@ -59,8 +58,11 @@ enum Job {
     MergeAll,
 }
 
-/// The folds of a flush. They replace segments as a merge does, so they come with its lock, and there are none while one runs.
-fn folds_of_flush<'a>(database: &'a Database, table: &'a Table, partition: usize) -> (Vec<Fold<'a>>, Option<MutexGuard<'a, ()>>) {
+/// Folds, and the lock of merges if a flush has taken it for them.
+type Folds<'a> = (Vec<Fold<'a>>, Option<MutexGuard<'a, ()>>);
+
+/// The folds of a flush. They replace segments as a merge does, so there are none while one runs.
+fn folds_of_flush<'a>(database: &'a Database, table: &'a Table, partition: usize) -> Folds<'a> {
     let part = &table.partitions[partition];
     let mut folds = fold::of_memory(database, &table.def, part, part.memory.next());
     folds.retain(|fold| {
@@ -71,13 +73,20 @@ fn folds_of_flush<'a>(database: &'a Database, table: &'a Table, partition: usize
     (if merging.is_some() { folds } else { vec![] }, merging)
 }
 
-fn next_merge<'a>(database: &Database, def: &TableDef, part: &'a Partition, before: u64) -> Result<RewriteJob<'a>> {
-    let due = forced_merge(def, part, &database.options, before)?;
-    if let Some(siblings) = if due.folds { fold::of_siblings(part, &database.options)? } else { None } {
-        return Ok(RewriteJob::folding(vec![siblings], 0));
-    }
-    let available = database.files.reserve.as_ref().and_then(|reserve| reserve.available()).unwrap_or(u64::MAX);
-    Ok(RewriteJob::merge(fit_to_disk(part, due.segments, available)))
+/// What a job rewrites without folds, and the folds that come before that.
+fn plan<'a>(database: &'a Database, table: &'a Table, partition: usize, job: Job) -> Result<(RewriteJob<'a>, Folds<'a>)> {
+    let (part, reserve) = (&table.partitions[partition], database.files.reserve.as_ref());
+    let before = match job {
+        Job::Flush => return Ok((RewriteJob::folding(vec![], part.memory.next()), folds_of_flush(database, table, partition))),
+        Job::MergeAll => return Ok((RewriteJob::merge(part.segments.iter().map(|s| s.segment.id()).collect()), (vec![], None))),
+        Job::Merge(before) => before,
+    };
+    let due = forced_merge(&table.def, part, &database.options, before)?.segments;
+    // Of two siblings, one has at least half of its rows deleted, and is therefore due. A fold frees no space.
+    let may_fold = before == 0 && !due.is_empty() && reserve.is_none_or(|reserve| !reserve.is_short());
+    let siblings = if may_fold { fold::of_siblings(part, &database.options)? } else { None };
+    let available = reserve.and_then(|reserve| reserve.available()).unwrap_or(u64::MAX);
+    Ok((RewriteJob::merge(fit_to_disk(part, due, available)), (Vec::from_iter(siblings), None)))
 }
 
 /// Whether a partition has enough rows in memory for a flush.
@@ -136,13 +145,7 @@ impl Database {
             let catalog = self.catalog();
             let Some(table) = catalog.table_of(id) else { return Ok(false) };
             let Some(part) = table.partitions.get(partition) else { return Ok(false) };
-            let (folds, _merging) =
-                if matches!(job, Job::Flush) { folds_of_flush(self, table, partition) } else { (vec![], None) };
-            let job = match job {
-                Job::Flush => RewriteJob::folding(folds, part.memory.next()),
-                Job::Merge(before) => next_merge(self, &table.def, part, before)?,
-                Job::MergeAll => RewriteJob::merge(part.segments.iter().map(|stored| stored.segment.id()).collect()),
-            };
+            let (job, (folds, _merging)) = plan(self, table, partition, job)?;
             if job.segments.is_empty() && job.through <= part.memory.first() {
                 return Ok(false);
             }
@@ -150,13 +153,9 @@ impl Database {
             // Writers wait for a flush, so it does not inherit the priority of the statement that started it.
             let _scope = matches!(task, Task::Flush(..)).then(|| self.options.scheduler.maintenance_task().enter());
             let rewrite = |job: &RewriteJob<'_>| self.options.scheduler.workers().install(|| self.rewrite(table, partition, job));
-            match rewrite(&job) {
-                // Whatever is wrong with the segments, the rows in memory are complete.
-                Ok(false) | Err(_) if job.through > 0 && !job.folds.is_empty() => {
-                    rewrite(&RewriteJob::folding(vec![], job.through))
-                }
-                moved => moved,
-            }
+            // Whatever stops a fold, such as damage or a full disk, need not stop the job.
+            let has_folded = !folds.is_empty() && rewrite(&RewriteJob::folding(folds, job.through)).is_ok_and(|moved| moved);
+            if has_folded { Ok(true) } else { rewrite(&job) }
         })
     }
 

@@ -8,7 +8,6 @@ use std::collections::BTreeMap;
 
 use arrow::datatypes::DataType;
 
-use super::fold;
 use super::time_windows::TimeWindows;
 use crate::catalog::segment_changes::is_empty;
 use crate::definition::TableDef;
@@ -44,8 +43,6 @@ pub(super) struct DueMerge {
     /// Whether it bypasses the throttle. Rewrites for deleted rows do not: a split makes them due in all partitions at once, and each
     /// may take half of the memory limit.
     pub is_urgent: bool,
-    /// They are siblings, of which only the columns that differ are written.
-    pub folds: bool,
 }
 
 /// The next merge of a partition: segments that are due for their deleted rows, and size classes with [`FAN_IN`] or more segments in
@@ -63,11 +60,7 @@ pub(super) fn forced_merge(def: &TableDef, part: &Partition, options: &Options, 
     let empty: Vec<u64> =
         part.segments.iter().filter(|stored| is_empty(part, stored)).map(|stored| stored.segment.id()).collect();
     if !empty.is_empty() {
-        return Ok(DueMerge { pending: empty.len(), is_urgent: empty.len() > URGENT_SEGMENTS, segments: empty, folds: false });
-    }
-    if let Some(siblings) = if before == 0 { fold::of_siblings(part, options)? } else { None } {
-        let segments = Vec::from_iter(siblings.segments.iter().map(|stored| stored.segment.id()));
-        return Ok(DueMerge { pending: segments.len(), is_urgent: false, segments, folds: true });
+        return Ok(DueMerge { pending: empty.len(), is_urgent: empty.len() > URGENT_SEGMENTS, segments: empty });
     }
     let windows = TimeWindows::of(def, part)?;
     let (mut all, mut small) = (Vec::new(), BTreeMap::<Option<i64>, Classes<'_>>::new());
@@ -95,7 +88,7 @@ pub(super) fn forced_merge(def: &TableDef, part: &Partition, options: &Options, 
         }
         segments.push(stored.segment.id());
     }
-    Ok(DueMerge { segments, pending: all.len(), is_urgent, folds: false })
+    Ok(DueMerge { segments, pending: all.len(), is_urgent })
 }
 
 /// Reduces a merge that needs more than the `available` disk space to its cheapest segment with deleted rows, if it has one.

@@ -237,6 +237,41 @@ fn transactions_that_update_different_rows_of_a_segment_all_commit() {
 }
 
 #[test]
+fn a_patch_ignores_the_locks_on_rows_that_it_leaves() {
+    let folder = tempfile::tempdir().unwrap();
+    let (database, updates) = (open(folder.path()), [(COUNTER, 100..ROWS), (COUNTER, 5..6)]);
+    load(&database);
+    let mut holder = database.begin();
+    holder.lock_writes();
+    increment(&mut holder, COUNTER, 5..6);
+    commit(&database, &updates[..1]);
+    holder.commit().unwrap();
+    assert_eq!(rows(&database), expected(&updates));
+}
+
+#[test]
+fn a_read_view_follows_rows_without_a_key_through_a_fold() {
+    let folder = tempfile::tempdir().unwrap();
+    let database = open(folder.path());
+    let mut writer = database.create_table_writer(TableDef { unique_keys: vec![], ..definition() }).unwrap();
+    writer.push(&expected(&[])).unwrap();
+    writer.finish().unwrap();
+    let mut deleter = database.begin();
+    let first = deleter.table("t").unwrap().scanned(0).unwrap()[0].address;
+    deleter.delete("t", &Vec::from_iter(first..first + 100)).unwrap();
+    deleter.commit().unwrap();
+    let mut reader = database.begin();
+    reader.rewind();
+    commit(&database, &[(COUNTER, 100..600)]);
+    wait_for_one_segment(&database);
+    reader.refresh(0, Duration::ZERO).unwrap();
+    increment(&mut reader, COUNTER, 950..951);
+    reader.rewind();
+    let seen = read_sorted(&reader.query_table("t").unwrap().unwrap()).unwrap();
+    assert_eq!(seen, expected(&[(COUNTER, 950..951)]).slice(100, 900));
+}
+
+#[test]
 fn recovery_keeps_a_merged_segment_until_the_rows_that_refer_to_it_are_flushed() {
     let folder = tempfile::tempdir().unwrap();
     let (mut database, updates) = (open(folder.path()), [(COUNTER, 5..6)]);

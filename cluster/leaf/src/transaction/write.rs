@@ -197,11 +197,15 @@ impl<'a> Target<'a> {
         })
     }
 
-    fn added(&self, rows: u64) -> Result<()> {
+    fn count(&self, rows: u64) -> Result<()> {
         self.part.with(|state| {
             state.rows += rows as usize;
             Ok(())
-        })?;
+        })
+    }
+
+    fn added(&self, rows: u64) -> Result<()> {
+        self.count(rows)?;
         self.transaction.spill()
     }
 }
@@ -250,6 +254,7 @@ impl WriteTarget for Target<'_> {
         self.compute(usize::MAX, |part, table| part.patch(table, addresses, changed, values))?;
         // The statement then waits until the replicas have the file.
         self.transaction.is_large.store(true, Ordering::Relaxed);
-        self.added(addresses.len() as u64)
+        // A spill could drop the segment of the next patch.
+        self.count(addresses.len() as u64)
     }
 }
