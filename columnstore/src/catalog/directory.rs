@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::manifest::{MANIFEST, TEMPORARY};
-use super::segment_changes::{entries, retire};
+use super::segment_changes::entries;
 use super::updated_rows::pinned_segments;
 use super::{Catalog, Files};
 use crate::disk::Disk;
@@ -192,10 +192,7 @@ pub(crate) fn remove_leftovers(catalog: &Catalog) -> Result<()> {
     let _ = files.disk.remove(&files.root.join(TEMPORARY));
     adopt_states(catalog);
     let indexes: Vec<PathBuf> = catalog.segment_parts().flat_map(|part| part.adopt_indexes()).collect();
-    let stored: BTreeSet<u64> = catalog.segments().map(|segment| segment.id()).collect();
-    let pinned = BTreeMap::from_iter(pinned_segments(catalog).map(|segment| (segment.id(), segment)));
-    retire(catalog, pinned.values().copied().filter(|segment| !stored.contains(&segment.id())));
-    let parts = catalog.segment_parts().chain(pinned.values().flat_map(|segment| segment.parts()));
+    let parts = catalog.segment_parts().chain(pinned_segments(catalog).flat_map(crate::Segment::parts));
     let named: BTreeSet<&Path> = parts.map(|part| part.path()).chain(indexes.iter().map(PathBuf::as_path)).collect();
     let entries = |folder: &Path| -> Result<Vec<(PathBuf, bool)>> {
         let entries = files.disk.list(folder).map_err(io_error(folder))?;

@@ -11,7 +11,7 @@ mod prepared;
 pub(crate) mod recovery;
 pub(crate) mod segment_changes;
 mod tables;
-mod updated_rows;
+pub(crate) mod updated_rows;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

@@ -3,6 +3,7 @@
 //! Recovery may meet such a record after the older row's file was deleted. A later record has then flushed or deleted the row, so it
 //! only needs a placeholder. If none does, the file is lost, and recovery fails.
 
+use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::io;
 use std::sync::Arc;
@@ -10,6 +11,7 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, new_null_array};
 
 use super::Catalog;
+use super::segment_changes::retire;
 use crate::disk::mapped::compact_strings;
 use crate::error::{corrupt, io_error};
 use crate::log::{InsertedRows, Updated};
@@ -118,4 +120,18 @@ pub(super) fn check_complete(state: &Catalog) -> Result<()> {
 /// The segments that another recovery would read, which may have been merged away.
 pub(super) fn pinned_segments(state: &Catalog) -> impl Iterator<Item = &Arc<Segment>> {
     all_bases(state).filter_map(|(base, _)| base.segment.as_ref())
+}
+
+/// After recovery, has the files of those that were merged away deleted once their rows are flushed.
+pub(crate) fn retire_pinned(state: &Catalog) {
+    let mut pinned = BTreeMap::from_iter(pinned_segments(state).map(|segment| (segment.id(), segment)));
+    if !pinned.is_empty() {
+        state.segments().for_each(|segment| _ = pinned.remove(&segment.id()));
+        retire(state, pinned.into_values());
+    }
+}
+
+/// Keeps their files when the directory is closed, which drops the rows without flushing them.
+pub(crate) fn keep_pinned(state: &Catalog) {
+    pinned_segments(state).flat_map(Segment::parts).for_each(|part| part.set_delete_on_drop(false));
 }

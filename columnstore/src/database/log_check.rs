@@ -78,9 +78,3 @@ impl Database {
         self.verify_log()
     }
 }
-
-impl Drop for Database {
-    fn drop(&mut self) {
-        self.files.integrity.forget(&self.files.root);
-    }
-}

@@ -70,6 +70,7 @@ use parking_lot::{Condvar, Mutex};
 use crate::Error;
 use crate::Result;
 use crate::catalog::recovery::{cut_file, recover, sync_found};
+use crate::catalog::updated_rows::{keep_pinned, retire_pinned};
 use crate::catalog::{Catalog, Files, directory};
 use crate::disk::reserve::Reserve;
 use crate::disk::{Disk, LocalDisk};
@@ -340,8 +341,18 @@ fn open_files(files: Files, options: Options, lock: Box<dyn Any + Send + Sync>) 
         options,
         _lock: lock,
     });
+    retire_pinned(&database.catalog());
     database.start_indexer();
     Ok(database)
+}
+
+impl Drop for Database {
+    fn drop(&mut self) {
+        // The record of a flush may not be durable.
+        keep_pinned(&self.catalog());
+        keep_pinned(&self.head.get_mut().catalog);
+        self.files.integrity.forget(&self.files.root);
+    }
 }
 
 /// The disk reserve of a data directory, unless it was opened on another [`Disk`].

@@ -12,7 +12,7 @@ use crate::tables::{options, read_sorted, wide_rows, wide_table};
 
 const ROWS: i64 = 1500;
 /// What this program writes: format 3 with the rules of columns and tables, former names, states, frequent values, TTL, indexes
-/// and the empty fields for child columns, declarations, pipelines and page checksums.
+/// and the empty fields for child columns, declarations, pipelines, page checksums and updates.
 const WRITTEN: &str = "v3-pages";
 
 pub fn golden(name: &str) -> PathBuf {

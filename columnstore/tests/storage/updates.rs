@@ -326,7 +326,7 @@ fn replaced_values_leave_the_disk_within_the_reclaim_age() {
 fn a_replica_receives_only_what_changed() {
     let folders = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let [master, replica] = folders.each_ref().map(|folder| open(folder.path()));
-    let _link = Link::from(&master, &replica, 2);
+    let _link = Link::from(&master, &replica, 1);
     load(&master);
     let loaded = segment_files(folders[1].path());
     let received = fs::metadata(loaded.first().unwrap()).unwrap().modified().unwrap();
