@@ -51,9 +51,9 @@ fn a_read_error_is_an_error_of_that_column_and_not_the_end() {
     assert_eq!(database.table("t").unwrap().rows(), ROWS as u64);
     assert_eq!(read_sorted(&database.table("other").unwrap()).unwrap(), wide_rows(&wide_table("other"), 0, 2000));
     // Another table's readers have nothing to do with it.
-    let other = Reads::of(&database.table("other").unwrap());
+    let (other, pinned) = (Reads::of(&database.table("other").unwrap()), segment.pin(0).unwrap());
     File::options().write(true).open(segment.path()).unwrap().set_len(0).unwrap();
-    let zeros = in_memory(&values(0).unwrap()).unwrap();
+    let zeros = in_memory(&pinned.read(0, ROWS, None).unwrap()).unwrap();
     assert_ne!(&zeros, &first);
     names_it(&values(0).unwrap_err());
     other.check().unwrap();
