@@ -6,14 +6,18 @@
 //! with the fewest matches in a sample of the column is used.
 
 use std::ops::Range;
+use std::sync::Arc;
 
 use fsst::ESCAPE_CODE as ESCAPE;
 use stoa_kernels::search::{Fingerprint, Marks};
 
+use super::code_scan::CodeScan;
 use crate::predicate::needle::{Needle, States, members};
 
 /// The cost of a search in the codes, relative to decoding and testing all rows.
 pub(super) const SEARCH_COST: f64 = 0.1;
+/// The matches of a [`CodeScan`] are counted in pieces of the sample of this size.
+const SCANNED_BYTES: usize = 32;
 /// The longest symbol.
 const MAX_SYMBOL: usize = 8;
 /// The bytes of a fingerprint that precede the anchor's code.
@@ -46,6 +50,8 @@ struct Step<'a> {
 #[derive(Clone, Debug)]
 pub(super) struct CodeSearch {
     fingerprint: Fingerprint,
+    /// Confirms the groups that the fingerprint finds.
+    scan: Option<Arc<CodeScan>>,
     /// The position of the anchor in the needle.
     pub(super) anchor: usize,
     /// Matches per stored byte of the sample.
@@ -62,12 +68,15 @@ impl CodeSearch {
             let fingerprint = fingerprint(needle, &steps, &boundaries, state);
             let is_found = marks.find_fingerprint(sample, &fingerprint);
             let rate = marks.count() as f64 / sample.len().max(1) as f64;
-            best = best.filter(|best| best.rate <= rate).or(Some(CodeSearch { fingerprint, anchor, rate }));
+            best = best.filter(|best| best.rate <= rate).or(Some(CodeSearch { fingerprint, scan: None, anchor, rate }));
             if !is_found {
                 break;
             }
         }
-        best
+        let best = best?;
+        let Some(scan) = needle.is_folded.then(|| CodeScan::new(symbols, needle)).flatten() else { return Some(best) };
+        let matches = sample.chunks(SCANNED_BYTES).filter(|codes| scan.finds(codes)).count();
+        Some(CodeSearch { rate: matches as f64 / sample.len().max(1) as f64, scan: Some(Arc::new(scan)), ..best })
     }
 
     /// Marks the codes that may cover the anchor, relative to the first, and returns whether there are any. `None` for the first codes
@@ -86,6 +95,10 @@ impl CodeSearch {
             }
         } else {
             found[skipped..].fill(0);
+        }
+        let Some(scan) = &self.scan else { return };
+        for (found, group) in found.iter_mut().zip(starts.windows(2)).filter(|(found, _)| **found != 0) {
+            *found &= u8::from(scan.finds(&stored[group[0] as usize..group[1] as usize])).wrapping_neg();
         }
     }
 }

@@ -16,6 +16,7 @@ mod cascade;
 mod cascade_tests;
 mod chunks;
 mod code_match;
+mod code_scan;
 mod code_search;
 mod codes;
 mod compressed;

@@ -148,7 +148,7 @@ impl TextPlan {
                 // A group has one byte of the mask.
                 let mut any = [0u64; WORDS];
                 for searches in alternatives {
-                    let mut groups = [u8::MAX; GROUPS];
+                    let mut groups: [u8; GROUPS] = std::array::from_fn(|at| hits[at / 8].to_le_bytes()[at % 8]);
                     searches.iter().for_each(|search| search.retain_groups(stored, starts, marks, &mut groups));
                     any.iter_mut().zip(groups.as_chunks::<8>().0).for_each(|(any, groups)| *any |= u64::from_le_bytes(*groups));
                 }

@@ -220,5 +220,5 @@ fn code_search_finds_every_spelling() {
             excluded += 1;
         }
     }
-    assert!(excluded > 100, "{excluded}");
+    assert!(excluded > 2000, "{excluded}");
 }

@@ -17,11 +17,13 @@ pub(crate) struct Needle {
     next: Vec<[States; 256]>,
     /// The states that every occurrence enters, each after the position of the byte or character that ends there.
     pub(crate) anchors: Vec<(usize, usize)>,
+    /// Whether it stands for the strings with some folded form.
+    pub(crate) is_folded: bool,
 }
 
 impl Needle {
     fn empty() -> Needle {
-        Needle { next: vec![[1; 256]], anchors: vec![] }
+        Needle { next: vec![[1; 256]], anchors: vec![], is_folded: false }
     }
 
     /// With `ignores_case`, the bytes are in lower case.
@@ -40,7 +42,7 @@ impl Needle {
     /// The strings whose folded form is `folded`, or the beginning of a long one. Of the printable ASCII characters, only those
     /// that are `aliased` have spellings outside of that range. No character is ignored.
     pub(crate) fn of_folded(folded: &str, collation: Collation, aliased: u128) -> Needle {
-        let mut needle = Needle::empty();
+        let mut needle = Needle { is_folded: true, ..Needle::empty() };
         for (at, character) in folded.chars().enumerate() {
             let is_printable = |own: char| own.is_ascii() && Collation::is_printable(&[own as u8]);
             let is_plain = is_printable(character) && aliased >> character.to_ascii_lowercase() as u32 & 1 == 0;
