@@ -191,7 +191,7 @@ pub(crate) fn remove_leftovers(catalog: &Catalog) -> Result<()> {
     let files = &catalog.files;
     let _ = files.disk.remove(&files.root.join(TEMPORARY));
     adopt_states(catalog);
-    let indexes: Vec<PathBuf> = catalog.segment_parts().flat_map(|part| part.adopt_indexes()).collect();
+    let indexes: Vec<PathBuf> = catalog.segment_parts().flat_map(|part| part.index_files().adopt()).collect();
     let parts = catalog.segment_parts().chain(pinned_segments(catalog).flat_map(crate::Segment::parts));
     let named: BTreeSet<&Path> = parts.map(|part| part.path()).chain(indexes.iter().map(PathBuf::as_path)).collect();
     let entries = |folder: &Path| -> Result<Vec<(PathBuf, bool)>> {

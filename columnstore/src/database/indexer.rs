@@ -26,10 +26,10 @@ impl Database {
         let segments: Vec<Weak<Segment>> =
             self.catalog().named(name)?.segments().flat_map(Segment::parts).map(Arc::downgrade).collect();
         let alive = || segments.iter().filter_map(Weak::upgrade);
-        alive().for_each(|segment| segment.remove_dropped_indexes());
+        alive().for_each(|segment| segment.index_files().remove_dropped());
         let workers = self.options.scheduler.workers();
-        let lacking = alive().filter(|segment| segment.lacks_indexes() && !segment.file().is_damaged());
-        let built = lacking.take_while(|_| !is_cancelled()).try_for_each(|segment| workers.run(|| segment.build_indexes()));
+        let lacking = alive().filter(|segment| segment.index_files().are_incomplete() && !segment.file().is_damaged());
+        let built = lacking.take_while(|_| !is_cancelled()).try_for_each(|segment| workers.run(|| segment.index_files().build()));
         // The definition may have changed meanwhile.
         self.wake_indexer(&self.catalog(), 0);
         built
@@ -38,7 +38,11 @@ impl Database {
     /// Requests a pass for a published state, if a table with segments has changed since `stamp`.
     pub(super) fn wake_indexer(&self, catalog: &Catalog, stamp: u64) {
         if let Some(wake) = self.files.indexer.as_ref().and_then(|wake| wake.get())
-            && catalog.tables.changed_since(stamp).flat_map(|table| table.segments()).any(|segment| segment.stores_indexes())
+            && catalog
+                .tables
+                .changed_since(stamp)
+                .flat_map(|table| table.segments())
+                .any(|segment| segment.file().stores_indexes())
         {
             wake();
         }
@@ -47,7 +51,7 @@ impl Database {
     pub(super) fn start_indexer(self: &Arc<Self>) {
         let Some(indexer) = &self.files.indexer else { return };
         let _ = indexer.set(Background { thread: "stoa-indexer", product: "an index", pass }.waker(self));
-        if self.catalog().segment_parts().any(|segment| segment.lacks_indexes()) {
+        if self.catalog().segment_parts().any(|segment| segment.index_files().are_incomplete()) {
             self.wake_indexer(&self.catalog(), 0);
         }
     }
@@ -57,16 +61,16 @@ impl Database {
 fn pass(database: &Weak<Database>) -> Result<()> {
     let Some(open) = database.upgrade() else { return Ok(()) };
     let catalog = open.catalog();
-    catalog.segment_parts().for_each(|segment| segment.remove_dropped_indexes());
+    catalog.segment_parts().for_each(|segment| segment.index_files().remove_dropped());
     let lacking: Vec<Weak<Segment>> =
-        catalog.segment_parts().filter(|segment| segment.lacks_indexes()).map(Arc::downgrade).collect();
+        catalog.segment_parts().filter(|segment| segment.index_files().are_incomplete()).map(Arc::downgrade).collect();
     drop((catalog, open));
     let mut outcome = Ok(());
     for segment in lacking {
         let _building = BUILDING.lock();
         let (Some(open), Some(segment)) = (database.upgrade(), segment.upgrade()) else { continue };
         let _scope = open.options.scheduler.maintenance_task().enter();
-        match open.options.scheduler.workers().run(|| segment.build_indexes()) {
+        match open.options.scheduler.workers().run(|| segment.index_files().build()) {
             // The disk takes no files, so the other builds would be wasted too.
             Err(error @ Error::Io { .. }) if !segment.file().is_damaged() => return Err(error),
             built => outcome = outcome.and(built),

@@ -114,7 +114,7 @@ impl Database {
         self.files.upgrade_to(built.version, self.options.fsync)?;
         staging::announce(self, &segment);
         if patched.is_none() {
-            segment.write_indexes(columns);
+            segment.index_files().write(columns);
         }
         Ok((segment, built.file))
     }

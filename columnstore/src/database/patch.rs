@@ -93,7 +93,7 @@ pub(super) fn write(
     }
     drop(columns);
     // After a failure the background build tries again.
-    let _ = segment.build_indexes();
+    let _ = segment.index_files().build();
     Ok(segment)
 }
 

@@ -69,7 +69,7 @@ impl Database {
         let (began, mut checked) = (Instant::now(), CheckedSegments::default());
         for segment in segments {
             match segment.file().check() {
-                Ok((_, repaired)) => checked.repaired.extend(repaired.into_iter().chain(segment.check_indexes())),
+                Ok((_, repaired)) => checked.repaired.extend(repaired.into_iter().chain(segment.index_files().check())),
                 Err(error) => checked.damaged.push(error.to_string()),
             }
             if began.elapsed() >= CHECK_SLICE {

@@ -98,6 +98,10 @@ impl TableDef {
         self.unique_keys.iter().map(|key| (key.name.as_str(), &key.columns[..])).chain(prefixes)
     }
 
+    pub(crate) fn is_unique_key(&self, columns: &[u32]) -> bool {
+        self.unique_keys.iter().any(|key| key.columns == columns)
+    }
+
     /// The ordinal of its first unique key on NOT NULL columns, which identifies a row across its versions.
     pub(crate) fn identity_key(&self) -> Option<usize> {
         self.unique_keys.iter().position(|key| key.columns.iter().all(|column| !self.columns[*column as usize].nullable))

@@ -101,7 +101,7 @@ impl Segment {
     pub fn live_candidates(&self, key: &[u32], hashes: &[u64], most: usize, deleted: Option<&RoaringBitmap>) -> Option<Vec<u32>> {
         let is_live = |row: &u32| deleted.is_none_or(|deleted| !deleted.contains(*row));
         let Some(memory) = &self.memory else {
-            let mut rows = self.hashed_rows(key, hashes, most, !self.stores_indexes() && self.is_unique_key(key))?;
+            let mut rows = self.hashed_rows(key, hashes, most, !self.stored.stores_indexes() && self.def.is_unique_key(key))?;
             rows.retain(is_live);
             return Some(rows);
         };

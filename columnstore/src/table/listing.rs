@@ -138,7 +138,7 @@ impl StorageListing {
                     StorageDetail::Columns => {
                         for (sum, at) in sums.iter_mut().zip(&columns) {
                             sum.add(stored, &stored.segment.pin_footer(*at, &[])?.stored());
-                            sum.index_bytes += stored.segment.index_file_bytes(*at);
+                            sum.index_bytes += stored.segment.index_files().bytes(*at);
                         }
                     }
                     StorageDetail::ColumnSegments => {
@@ -149,7 +149,7 @@ impl StorageListing {
                             let distinct = Some(column.distinct);
                             let mut line = Line { segment: place(), distinct, bounds, ..of_column(*at) };
                             line.add(stored, &column);
-                            line.index_bytes += stored.segment.index_file_bytes(*at);
+                            line.index_bytes += stored.segment.index_files().bytes(*at);
                             self.push(line)?;
                         }
                     }

@@ -8,6 +8,8 @@
 //! Earlier releases stored a hash index for each prefix of a secondary index. These *legacy* files serve equalities until the segment has
 //! its ordered indexes.
 
+mod files;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -20,12 +22,13 @@ use parking_lot::{Mutex, RwLock};
 use stoa_kernels::hash::combine;
 use stoa_types::KeyColumn;
 
+use self::files::IndexFiles;
 use super::index_reader::IndexReader;
 use super::stored::StoredSegment;
 use super::{Segment, SegmentDisk, ticks};
 use crate::cache::{CachedMap, Group};
 use crate::definition::collation::comparison_key;
-use crate::definition::indexes::{ordered_column, table_indexes};
+use crate::definition::indexes::ordered_column;
 use crate::disk::Disk;
 use crate::disk::FileBytes;
 use crate::disk::mapped::failed;
@@ -35,7 +38,7 @@ use crate::index::key_encoding::MAX_KEY_BYTES;
 use crate::index::key_index::spread;
 use crate::index::ordered::Search;
 use crate::index::pages::Damaged;
-use crate::index::segment_index::{HashIndex, IndexKind, SegmentIndex, is_integer_key};
+use crate::index::segment_index::{IndexKind, SegmentIndex, is_integer_key};
 use crate::{Datum, Result};
 
 /// Smaller segments build their indexes in memory on first use, which costs about as much as opening a file.
@@ -67,6 +70,11 @@ impl StoredSegment {
     /// Where its index files are, if it has any.
     fn index_home(&self) -> Option<&SegmentDisk> {
         self.home().filter(|home| home.indexer.is_some() && self.rows >= MIN_FILE_ROWS)
+    }
+
+    /// Whether its indexes are files.
+    pub(crate) fn stores_indexes(&self) -> bool {
+        self.index_home().is_some()
     }
 
     fn index_path(&self, owner: u64) -> PathBuf {
@@ -145,6 +153,10 @@ impl StoredSegment {
 }
 
 impl Segment {
+    pub(crate) fn index_files(&self) -> IndexFiles<'_> {
+        IndexFiles(self)
+    }
+
     /// Identifies an index by the segment's content and the numbers of its columns, which no ALTER TABLE reuses.
     fn index_owner(&self, columns: &[u32]) -> u64 {
         let number = |ordinal: &u32| self.def.layout.columns.get(*ordinal as usize).map_or(*ordinal, |column| column.number);
@@ -166,42 +178,13 @@ impl Segment {
         }
     }
 
-    /// Whether its indexes are files.
-    pub(crate) fn stores_indexes(&self) -> bool {
-        self.stored.index_home().is_some()
-    }
-
-    pub(super) fn is_unique_key(&self, columns: &[u32]) -> bool {
-        self.def.unique_keys.iter().any(|key| key.columns == columns)
-    }
-
-    /// The indexes that its definition calls for, each after its owner.
-    fn defined_indexes(&self) -> impl Iterator<Item = (u64, (IndexKind, &[u32]))> {
-        let unique = self.def.unique_keys.iter().map(|key| (IndexKind::Equality, &key.columns[..]));
-        let ordered = table_indexes(&self.def).map(|index| (IndexKind::Ordered, index.ordered(&self.def)));
-        let all = unique.chain(ordered).filter(|(_, columns)| !columns.is_empty());
-        all.map(|(kind, columns)| (self.owner_of(kind, columns), (kind, columns)))
-    }
-
-    /// Those that are files.
-    fn index_files(&self) -> BTreeMap<u64, (IndexKind, &[u32])> {
-        let own = self.defined_indexes().filter(|(_, (_, columns))| self.stores_index_on(columns));
-        if self.stores_indexes() { own.collect() } else { BTreeMap::new() }
-    }
-
-    /// The owners of the legacy files that it may have.
-    fn legacy_owners(&self) -> Vec<u64> {
-        let prefixes = self.def.index_keys().filter(|(_, columns)| !self.is_unique_key(columns));
-        prefixes.map(|(_, columns)| self.index_owner(columns)).collect()
-    }
-
     /// A search in an ordered index, and its owner.
     pub(super) fn search_ordered(&self, columns: &[u32]) -> Option<(u64, Search)> {
         let search = |index: &SegmentIndex| {
             if let SegmentIndex::Ordered(index) = index { index.search(self.rows()) } else { Err(Damaged) }
         };
         let owner = self.owner_of(IndexKind::Ordered, columns);
-        if self.stores_indexes() {
+        if self.stored.stores_indexes() {
             return Some((owner, self.stored.probe_index(owner, search)?));
         }
         let is_enabled = self.stored.home().is_none_or(|home| home.indexer.is_some());
@@ -214,8 +197,8 @@ impl Segment {
     /// Secondary indexes are ordered, so the first call for one builds a hash table.
     #[must_use]
     pub fn index_rows(&self, columns: &[u32], hashes: &[u64], most: usize) -> Option<Vec<u32>> {
-        let is_secondary = || !self.is_unique_key(columns) && self.def.index_keys().any(|(_, key)| key == columns);
-        self.hashed_rows(columns, hashes, most, !self.stores_indexes() || is_secondary())
+        let is_secondary = || !self.def.is_unique_key(columns) && self.def.index_keys().any(|(_, key)| key == columns);
+        self.hashed_rows(columns, hashes, most, !self.stored.stores_indexes() || is_secondary())
     }
 
     /// The same. A missing index is built only if it `may_build`.
@@ -256,7 +239,7 @@ impl Segment {
                     && matches!(footer.zone.max, Some(Datum::Int(max)) if max <= i64::MAX.into())
             })
         };
-        self.stores_indexes()
+        self.stored.stores_indexes()
             && key.len() * (1 + size_of::<i64>()) <= MAX_KEY_BYTES
             && key.iter().enumerate().all(fits)
             && self.search_ordered(key).is_some_and(|(_, search)| search.is_in_row_order())
@@ -341,105 +324,11 @@ impl Segment {
             self.stored.check()?;
         }
         disk.link(self.path(), path).map_err(io_error(path))?;
-        for owner in self.index_files().into_keys().filter(|owner| self.stored.has_index(*owner)) {
+        for owner in self.index_files().present() {
             let index = self.stored.index_path(owner);
             // That directory builds the ones that it lacks.
             let _ = disk.link(&index, &path.with_file_name(index.file_name().unwrap_or_default()));
         }
         Ok(())
-    }
-
-    /// The index files to build. The ordered ones come first, because they show which hash indexes are needless.
-    fn needed_indexes(&self) -> impl Iterator<Item = (u64, IndexKind, &[u32])> {
-        let mut all = Vec::from_iter(self.index_files().into_iter().map(|(owner, (kind, columns))| (owner, kind, columns)));
-        all.sort_by_key(|(_, kind, _)| *kind == IndexKind::Equality);
-        all.into_iter().filter(move |(owner, kind, columns)| {
-            let is_needless = *kind == IndexKind::Equality && self.is_sorted_by(columns);
-            if is_needless {
-                self.stored.indexes.needless.write().insert(*owner);
-                self.stored.remove_indexes(|other| other == *owner);
-            }
-            !is_needless
-        })
-    }
-
-    /// Writes the index files of a new segment from its rows. After a failure the background build tries again.
-    pub(crate) fn write_indexes(&self, values: &[ArrayRef]) {
-        let read = |at: usize, rows: Range<usize>| Ok(values[at].slice(rows.start, rows.len()));
-        for (owner, kind, columns) in self.needed_indexes() {
-            let built = self.index_of(kind, columns, stoa_scheduler::checkpoint, &read);
-            let _ = built.and_then(|bytes| self.stored.write_index(owner, &bytes));
-        }
-    }
-
-    /// Removes the indexes that its definition does not have.
-    pub(crate) fn remove_dropped_indexes(&self) {
-        let kept = Vec::from_iter(self.defined_indexes().map(|(owner, _)| owner).chain(self.legacy_owners()));
-        self.stored.remove_indexes(|owner| !kept.contains(&owner));
-    }
-
-    /// Builds the index files that are missing, and then removes the legacy ones.
-    pub(crate) fn build_indexes(&self) -> Result<()> {
-        for (owner, kind, columns) in self.needed_indexes() {
-            let _building = self.stored.indexes.building.lock();
-            if self.stored.has_index(owner) {
-                continue;
-            }
-            let bytes = self.build_index(kind, columns, stoa_scheduler::checkpoint)?;
-            let _writing = self.stored.indexes.writing.lock();
-            if !self.stored.has_index(owner) {
-                self.stored.write_index(owner, &bytes)?;
-            }
-        }
-        let legacy = self.legacy_owners();
-        self.stored.remove_indexes(|owner| legacy.contains(&owner));
-        Ok(())
-    }
-
-    pub(crate) fn lacks_indexes(&self) -> bool {
-        self.index_files().into_keys().any(|owner| self.stored.lacks_index(owner))
-    }
-
-    /// Takes over the index files that an earlier process left, and returns their paths.
-    pub(crate) fn adopt_indexes(&self) -> Vec<PathBuf> {
-        let (files, smallest) = (self.index_files(), HashIndex::min_bytes(self.rows()));
-        // Earlier releases stored a small sparse index in place of the hash index of a sorted key.
-        let is_ordered = |owner: &u64| files.get(owner).is_some_and(|(kind, _)| *kind == IndexKind::Ordered);
-        let exists = |owner: &u64| self.index_length(*owner).is_some_and(|length| length >= smallest || is_ordered(owner));
-        let (mut found, missing): (Vec<u64>, Vec<u64>) = files.keys().copied().partition(exists);
-        if !missing.is_empty() {
-            found.extend(self.legacy_owners().into_iter().filter(exists));
-        }
-        self.stored.indexes.known.write().extend(found.iter().map(|owner| (*owner, None)));
-        found.into_iter().map(|owner| self.stored.index_path(owner)).collect()
-    }
-
-    fn index_length(&self, owner: u64) -> Option<u64> {
-        self.stored.index_home()?.disk.length(&self.stored.index_path(owner)).ok()
-    }
-
-    /// The size of the index files that begin with a column.
-    pub(crate) fn index_file_bytes(&self, ordinal: usize) -> u64 {
-        let files = self.index_files().into_iter().filter(|(_, (_, columns))| columns.first() == Some(&(ordinal as u32)));
-        let of_bases = self.bases().iter().map(|base| base.index_file_bytes(ordinal));
-        files.filter_map(|(owner, _)| self.index_length(owner)).chain(of_bases).sum()
-    }
-
-    /// Verifies the index files and rebuilds the damaged ones. Returns what was wrong.
-    pub(crate) fn check_indexes(&self) -> Vec<String> {
-        let stored = &self.stored;
-        let is_damaged = |owner: &u64| {
-            stored.has_index(*owner) && stored.map_index_with(*owner, |_| ()).is_none_or(|index| index.verify().is_err())
-        };
-        let damaged: Vec<u64> = self.index_files().into_keys().filter(is_damaged).collect();
-        if !damaged.is_empty() {
-            stored.remove_indexes(|owner| damaged.contains(&owner));
-            // The copy is healthy without them.
-            let _ = self.build_indexes();
-        }
-        damaged
-            .into_iter()
-            .map(|owner| corrupt(&stored.index_path(owner), "the index is missing or invalid").to_string())
-            .collect()
     }
 }
