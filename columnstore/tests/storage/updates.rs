@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 use arrow::array::{ArrayRef, AsArray, Int64Array, RecordBatch, StringViewArray};
@@ -26,6 +26,11 @@ const COUNTERS: u32 = 10;
 /// The ordinal of the first counter, after the ID and the body.
 const COUNTER: u32 = 2;
 
+static BODIES: LazyLock<ArrayRef> = LazyLock::new(|| {
+    let body = |id: i64| Alphanumeric.sample_string(&mut StdRng::seed_from_u64(id as u64), BODY_BYTES as usize);
+    Arc::new(StringViewArray::from_iter_values((0..ROWS).map(body)))
+});
+
 fn settings() -> Options {
     Options { default_partitions: 1, ..options(1 << 20) }
 }
@@ -43,9 +48,7 @@ fn definition() -> TableDef {
 
 /// The rows after each of some ranges of IDs had 1 added to a column.
 fn expected(updates: &[(u32, Range<i64>)]) -> RecordBatch {
-    let body = |id: i64| Alphanumeric.sample_string(&mut StdRng::seed_from_u64(id as u64), BODY_BYTES as usize);
-    let mut columns: Vec<ArrayRef> =
-        vec![Arc::new(Int64Array::from_iter_values(0..ROWS)), Arc::new(StringViewArray::from_iter_values((0..ROWS).map(body)))];
+    let mut columns: Vec<ArrayRef> = vec![Arc::new(Int64Array::from_iter_values(0..ROWS)), BODIES.clone()];
     for ordinal in COUNTER..COUNTER + COUNTERS {
         let count = |id: i64| updates.iter().filter(|(at, ids)| *at == ordinal && ids.contains(&id)).count() as i64;
         columns.push(Arc::new(Int64Array::from_iter_values((0..ROWS).map(count))));
@@ -54,7 +57,8 @@ fn expected(updates: &[(u32, Range<i64>)]) -> RecordBatch {
 }
 
 fn load(database: &Arc<Database>) {
-    let mut writer = database.create_table_writer(definition()).unwrap();
+    database.create_table(definition()).unwrap();
+    let mut writer = database.writer("t").unwrap();
     writer.push(&expected(&[])).unwrap();
     writer.finish().unwrap();
 }

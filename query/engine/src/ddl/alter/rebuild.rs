@@ -90,8 +90,10 @@ impl<'a> Rebuild<'a> {
         expressions::declare_columns(&mut query, &draft.def, converted);
         let rows = scan.plan(&query, RowSelection::All, &output)?;
         let extra = staged.columns.get(draft.columns.len());
-        // Only the session can recycle generated values.
-        let on_leaves = extra.filter(|_| writes.store().has_leaf_writes() && id_columns(&pending).next().is_none());
+        // Only the session can recycle ids, or give a generated column its old values.
+        let is_copied = |ordinal: usize| expressions::is_generated(&staged, ordinal) && pending.computed(ordinal).is_none();
+        let needs_session = id_columns(&pending).next().is_some() || (0..pending.columns.len()).any(is_copied);
+        let on_leaves = extra.filter(|_| writes.store().has_leaf_writes() && !needs_session);
         let on_leaves = on_leaves.and_then(|column| Some((with_column(&pending, column.clone())?, rows.clone())));
         let not_null: Vec<usize> = draft.new_not_null().filter(|ordinal| pending.computed(*ordinal).is_none()).collect();
         not_null.iter().for_each(|ordinal| pending.columns[*ordinal].nullable = true);
@@ -213,9 +215,10 @@ fn pending_rules(writes: &Writes, draft: &Draft<'_>, staged: &TableDef) -> Resul
     let converts = draft.columns.iter().any(Source::is_converted);
     let changes = |ordinal: usize| draft.columns[ordinal].is_converted() || draft.columns[ordinal].computed;
     let mut pending = expressions::zones::affected_rules(staged, changes, |name| draft.new_checks.iter().any(|new| new == name));
-    pending.checks.retain(|check| converts || draft.regenerates || draft.new_checks.contains(&check.name));
+    // A leaf expects one condition for each constraint of the staged table.
     for check in pending.checks.iter_mut().filter(|check| !draft.new_checks.contains(&check.name)) {
-        check.condition = condition_to_recheck(writes, draft, &check.condition)?;
+        let may_fail = converts || draft.regenerates;
+        check.condition = if may_fail { condition_to_recheck(writes, draft, &check.condition)? } else { "TRUE".to_owned() };
     }
     let is_kept =
         |ordinal: &usize| !(draft.columns[*ordinal].computed || converts && expressions::is_generated(staged, *ordinal));
