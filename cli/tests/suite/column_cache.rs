@@ -64,13 +64,15 @@ fn the_heap_does_not_grow_with_the_footers_read() {
     let data = folder.path().join("data");
     let list = |item: fn(usize) -> String| Vec::from_iter((0..500).map(item)).join(", ");
     let columns = list(|at| format!("i + {at} AS c{at}"));
-    for (table, rows) in [("small", 80), ("large", 480)] {
-        let create = format!("CREATE TABLE {table} AS SELECT {columns} FROM range({rows}) g(i); OPTIMIZE TABLE {table} FLUSH");
+    // The first table fills the cache.
+    let tables = ["earlier", "later"];
+    for table in tables {
+        let create = format!("CREATE TABLE {table} AS SELECT {columns} FROM range(480) g(i); OPTIMIZE TABLE {table} FLUSH");
         let mut command = stoa(&["sql", "--threads", "1", "-c", &create, "--data"]);
         assert!(command.arg(&data).envs(LAYOUT).env("STOA_SEGMENT_ROWS", "8").output().unwrap().status.success());
     }
     let server = start(stoa(&["serve", "--threads", "1", "--memory-limit", "16MiB"]).env("STOA_SEGMENT_ROWS", "8"), &data);
-    let [before, after] = ["small", "large"].map(|table| {
+    let [before, after] = tables.map(|table| {
         sql(&data, &format!("SELECT greatest({}) AS g FROM {table} ORDER BY g LIMIT 1", list(|at| format!("c{at}"))));
         server.heap_kib()
     });

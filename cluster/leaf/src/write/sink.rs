@@ -76,7 +76,7 @@ impl<'a> WriteSink<'a> {
     pub fn take_casts(&mut self, fragment: &mut stoa_plan::Query) -> Result<()> {
         let write = &self.staging.write;
         if write.operator().steps.get(self.step as usize).is_some_and(|step| step.kind != WriteKind::Delete)
-            && let Some(casts) = split_casts(fragment, write.def().columns.len())
+            && let Some(casts) = split_casts(fragment, write.shape().columns.len())
         {
             self.cast = Some(Arc::new(AssignmentCast::compile(&casts, write.context())?));
         }
@@ -110,7 +110,7 @@ impl<'a> WriteSink<'a> {
             let (write, mut rows) = (&staging.write, in_one_batch(group)?);
             if let Some(cast) = &cast {
                 let source = Piece { columns: rows.columns().to_vec(), names: RowNames { first: *first, ..RowNames::default() } };
-                let columns = cast.apply(write.def(), &source, write.context())?.into_iter().map(|values| ("", values, true));
+                let columns = cast.apply(write.shape(), &source, write.context())?.into_iter().map(|values| ("", values, true));
                 rows = RecordBatch::try_from_iter_with_nullable(columns).map_err(stoa_exec::Error::from)?;
             }
             write.route(number, &rows, *first)

@@ -162,7 +162,10 @@ impl StagedWrite {
         self.changes.context()
     }
 
-    fn shape(&self) -> &TableDef {
+    /// The columns that its input has: all of the table, or those that an update changes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn shape(&self) -> &TableDef {
         &self.changes.program().shape
     }
 
