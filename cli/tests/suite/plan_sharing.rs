@@ -43,14 +43,15 @@ fn pages_with_joins() {
     });
 }
 
+/// Orders have no sequence, whose own statements would be counted whenever it reserves more values.
 const SHOP: &str = "
     CREATE TABLE users (id BIGINT AUTO_INCREMENT PRIMARY KEY, email VARCHAR(80) COLLATE utf8mb4_general_ci NOT NULL UNIQUE, logins INT);
-    CREATE TABLE orders (id BIGINT AUTO_INCREMENT PRIMARY KEY, user_id BIGINT NOT NULL, total DECIMAL(10,2), due DATETIME NOT NULL,
+    CREATE TABLE orders (id BIGINT PRIMARY KEY, user_id BIGINT NOT NULL, total DECIMAL(10,2), due DATETIME NOT NULL,
         code VARCHAR(16) COLLATE utf8mb4_general_ci, KEY by_user (user_id, due), KEY by_due (due), KEY by_code (code));
     CREATE TABLE items (order_id BIGINT, line INT, product_id INT NOT NULL, PRIMARY KEY (order_id, line));
     CREATE TABLE products (id INT PRIMARY KEY, sold INT);
     INSERT INTO users SELECT i + 1, concat('u', i), 0 FROM range(900) r(i);
-    INSERT INTO orders (user_id, due, code) SELECT i + 1, '2020-01-01', concat('c', i) FROM range(900) r(i);
+    INSERT INTO orders (id, user_id, due, code) SELECT i + 1, i + 1, '2020-01-01', concat('c', i) FROM range(900) r(i);
     INSERT INTO items SELECT i DIV 4 + 1, i % 4, i + 1 FROM range(900) r(i);
     INSERT INTO products SELECT i + 1, 0 FROM range(900) r(i)";
 
@@ -89,7 +90,7 @@ const SHOP_STATEMENTS: [(&str, &str); 22] = [
     ("UPDATE orders SET total = total + 1, due = NOW() WHERE id = #", "PRIMARY (id)"),
     ("UPDATE users SET logins = logins + 1 WHERE id = #", "PRIMARY (id)"),
     ("DELETE FROM items WHERE order_id = #", "PRIMARY (order_id)"),
-    ("INSERT INTO orders (user_id, code, due) VALUES (#, 'open', NOW())", ""),
+    ("INSERT INTO orders (id, user_id, code, due) VALUES (10#, #, 'open', NOW())", ""),
     ("INSERT INTO products VALUES (#, 1) ON DUPLICATE KEY UPDATE sold = sold + #", ""),
 ];
 
@@ -98,7 +99,6 @@ fn application_statements_have_one_plan_with_an_index() {
     embedded_and_on_leaves(|session| {
         ok(session, &format!("{MYSQL}{SHOP}"));
         for (sql, index) in SHOP_STATEMENTS {
-            // The first inserts also compile the statements of their sequence.
             each(session, &format!("{MYSQL}{sql}"), &["10", "11", "12", "13"]);
             assert_eq!(each(session, &format!("{MYSQL}{sql}"), &["31", "59", "42"]).1, 0, "{sql}");
             let plan = each(session, &format!("{MYSQL}EXPLAIN {sql}"), &["10"]).0;

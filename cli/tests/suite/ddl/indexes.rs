@@ -104,7 +104,7 @@ fn sorted_keys_are_enforced_without_a_hash_table() {
 }
 
 #[test]
-fn transactions_survive_a_change_of_indexes_but_not_of_columns() {
+fn transactions_survive_changes_of_indexes_and_a_dropped_column() {
     embedded_and_on_leaves(|session| {
         let other = Session::new(session.store());
         ok(session, &format!("{CREATE}; BEGIN; INSERT INTO t VALUES (1, 1, 1, 'a')"));
@@ -112,8 +112,8 @@ fn transactions_survive_a_change_of_indexes_but_not_of_columns() {
         ok(session, "INSERT INTO t VALUES (2, 2, 1, 'b'), (3, 3, 1, 'c'); UPDATE t SET x = 5 WHERE u = 1; COMMIT");
         ok(session, "BEGIN; INSERT INTO t VALUES (4, 4, 1, 'd')");
         ok(&other, "ALTER TABLE t DROP COLUMN s; CREATE INDEX c ON t (x)");
-        assert!(run(session, "COMMIT").is_err());
-        assert_eq!(ok(&other, "SELECT sum(x) FROM t WHERE u = 1"), ["15"]);
+        ok(session, "COMMIT");
+        assert_eq!(ok(&other, "SELECT sum(x) FROM t WHERE u = 1"), ["19"]);
     });
 }
 
