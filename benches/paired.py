@@ -1,0 +1,68 @@
+#!/usr/bin/env python3
+"""CPU time of a suite on two set-ups of Stoa: two binaries, or with and without `--compatibility mysql`.
+
+usage: paired.py SUITE --work FOLDER [--stoa target/release/stoa] [--baseline STOA] [--mysql] [--scale 1] [--runs 3] [--threads 2] [--reuse]
+
+SUITE is as for shapes.py. Each set-up loads the files into a directory of its own. With --mysql, the measured one has that preset, so its
+text columns are case-insensitive. A query runs twice on each to warm up, then RUNS times in turns; the best time counts.
+Needs Linux; pip install duckdb pyarrow
+"""
+
+import argparse
+import pathlib
+import statistics
+import subprocess
+import sys
+import time
+
+import shapes
+
+WARM_UP_RUNS = 2
+
+
+class SetUp(shapes.Stoa):
+    def __init__(self, args: argparse.Namespace, name: str, binary: str, options: list[str], tables: dict[str, pathlib.Path]) -> None:
+        data = args.work / f"paired-{name}"
+        super().__init__(args, data if args.reuse else shapes.fresh(data))
+        self.stoa = binary
+        self.options += options
+        for table, file in () if args.reuse else tables.items():
+            load = f"CREATE TABLE {table} AS SELECT * FROM read_parquet('{file}'); OPTIMIZE TABLE {table}"
+            subprocess.run([binary, "sql", *self.options, "--command", load], check=True, capture_output=True)
+        self.run("SELECT 1")
+
+    def cpu_time(self, text: str) -> float:
+        assert self.process
+        clock = ~self.process.pid << 3 | 2  # See clock_getcpuclockid(3).
+        began = time.clock_gettime(clock)
+        self.run(text)
+        return time.clock_gettime(clock) - began
+
+
+def main() -> None:
+    parser = shapes.suite_arguments(__doc__)
+    parser.add_argument("--baseline", help="the binary to compare with; by default the measured one")
+    parser.add_argument("--mysql", action="store_true")
+    parser.add_argument("--reuse", action="store_true", help="query the directories of an earlier run")
+    parser.add_argument("--only", default="", help="queries whose names contain this")
+    args = parser.parse_args()
+    tables, queries = shapes.open_suite(args.suite, args.scale, args.work)
+    pair = [SetUp(args, "measured", args.stoa, ["--compatibility", "mysql"] * args.mysql, tables),
+            SetUp(args, "baseline", args.baseline or args.stoa, [], tables)]
+    print("| Query | Measured, ms | Baseline, ms | Ratio |\n|---|---:|---:|---:|")
+    results = []
+    for name, text in queries.items():
+        if args.only in name:
+            runs = [[set_up.cpu_time(text) for set_up in pair] for _ in range(WARM_UP_RUNS + args.runs)]
+            measured, baseline = map(min, zip(*runs[WARM_UP_RUNS:], strict=True))
+            results.append((measured, baseline))
+            print(f"| {name} | {measured * 1e3:.1f} | {baseline * 1e3:.1f} | {measured / baseline:.2f} |", flush=True)
+    measured, baseline = map(sum, zip(*results, strict=True))
+    mean = statistics.geometric_mean(own / other for own, other in results)
+    print(f"| Total | {measured * 1e3:.1f} | {baseline * 1e3:.1f} | {measured / baseline:.3f} |\n\nGeometric mean of the ratios: {mean:.3f}")
+    for set_up in pair:
+        print(set_up.end(), end="", file=sys.stderr)
+
+
+if __name__ == "__main__":
+    main()
