@@ -3,9 +3,11 @@
 //! A shape is found without the parser's tokenizer, in a fraction of a microsecond. What may not be read so has no literals: its shape is the
 //! whole text. Comments and a final semicolon are not part of a shape, and the sign of a number belongs to its value.
 
+mod list;
 mod rows;
 
 use std::borrow::Cow;
+use std::ops::Range;
 
 use sqlparser::tokenizer::Location;
 use stoa_plan::{DataType, Literal, Value};
@@ -40,6 +42,8 @@ pub struct Shape {
     internal: bool,
     /// How many of the first literals are the cells of a VALUES list of constants. The key has only its first row.
     pub(crate) cells: usize,
+    /// The literals of an IN list whose exact length is not in the key.
+    pub(crate) list: Range<usize>,
     /// The text was not taken apart.
     pub(crate) is_whole: bool,
 }
@@ -189,6 +193,9 @@ impl Reader<'_> {
             self.is_within_limits().then_some(())?;
         }
         self.shape.key.push_str(self.text[self.copied..].trim_ascii_end());
+        if self.shape.cells == 0 && self.shape.literals.len() > 1 {
+            self.shape.fold_list();
+        }
         Some(())
     }
 
@@ -403,6 +410,19 @@ mod tests {
             "()",
         ] {
             assert_eq!(Shape::of(&format!("INSERT INTO t VALUES {rows}")).cells, 0, "{rows}");
+        }
+    }
+
+    #[test]
+    fn lists_of_similar_length_have_one_shape() {
+        let shape =
+            |items: usize| Shape::of(&format!("SELECT a FROM t WHERE b = 1 AND c in ({}) LIMIT 3", vec!["7"; items].join(", ")));
+        assert_eq!((shape(5).key(), shape(16).list), (shape(16).key(), 1..17));
+        for (short, long) in [(1, 2), (4, 5), (16, 17), (300, 301)] {
+            assert_ne!(shape(short).key(), shape(long).key());
+        }
+        for other in ["min(1, 2)", "a IN (1, 2,3)", "a IN (1, 2 + 3)", "a IN (1, NULL)", "\"IN (\u{1}, \u{1})\", 1, 2"] {
+            assert_eq!(Shape::of(&format!("SELECT {other}")).list, 0..0, "{other}");
         }
     }
 

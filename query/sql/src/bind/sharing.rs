@@ -1,5 +1,9 @@
 //! Which executions a plan is for, and the values of its parameters in each.
 
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::ops::Range;
+
 use stoa_plan::{Expr, Field, Literal, Node, ParameterId, Plan, Query, Subplan, SubplanKind, Values};
 
 use super::conversion::Moment;
@@ -18,6 +22,8 @@ pub struct Sharing {
     literals: usize,
     /// They follow any number of cells, which the plan takes as rows.
     follows_cells: bool,
+    /// The items of an IN list that are all parameters. A shorter list repeats its first item.
+    list: Range<usize>,
     /// Literals that must be the same, by their number.
     fixed: Vec<(usize, Literal)>,
     /// The unusual spellings among them.
@@ -36,7 +42,24 @@ impl Sharing {
     fn new(shape: &Shape, lifted: Vec<(ParameterId, Conversion)>, is_fixed: impl Fn(usize) -> bool) -> Sharing {
         let fixed = shape.literals.iter().enumerate().filter(|(at, _)| is_fixed(*at)).map(|(at, own)| (at, own.clone()));
         let spellings = shape.spellings.iter().filter(|(at, _)| is_fixed(*at)).cloned().collect();
-        Sharing { lifted, literals: shape.literals.len(), fixed: fixed.collect(), spellings, ..Sharing::default() }
+        let items = lifted.iter().filter_map(|(_, own)| match own.operand {
+            Operand::Literal(at, _) => (own.kind.is_some() && shape.list.contains(&at) && !is_fixed(at)).then_some(at),
+            Operand::Session(..) => None,
+        });
+        let list = if BTreeSet::from_iter(items).len() == shape.list.len() { shape.list.clone() } else { 0..0 };
+        Sharing { lifted, literals: shape.literals.len(), list, fixed: fixed.collect(), spellings, ..Sharing::default() }
+    }
+
+    /// As many literals as the plan has; `None` if they need another plan.
+    fn padded<'l>(&self, literals: &'l [Literal]) -> Option<Cow<'l, [Literal]>> {
+        match self.literals.checked_sub(literals.len())? {
+            0 => Some(literals.into()),
+            missing if missing < self.list.len() => {
+                let (before, rest) = literals.split_at(self.list.start);
+                Some(before.iter().chain(std::iter::repeat_n(&rest[0], missing)).chain(rest).cloned().collect())
+            }
+            _ => None,
+        }
     }
 
     fn is_fixed(&self, literal: usize) -> bool {
@@ -47,7 +70,9 @@ impl Sharing {
     #[must_use]
     pub fn has_spellings_of(&self, shape: &Shape) -> bool {
         let cells = if self.follows_cells { shape.cells } else { 0 };
-        let spellings = shape.spellings.iter().filter_map(|(at, spelling)| Some((at.checked_sub(cells)?, spelling)));
+        let padding = |at: usize| if at < shape.list.end { 0 } else { self.list.len().saturating_sub(shape.list.len()) };
+        let spellings =
+            shape.spellings.iter().filter_map(|(at, spelling)| Some((at.checked_sub(cells)? + padding(*at), spelling)));
         spellings.filter(|(at, _)| self.is_fixed(*at)).eq(self.spellings.iter().map(|(at, spelling)| (*at, spelling)))
     }
 
@@ -69,11 +94,8 @@ impl Sharing {
     #[must_use]
     pub fn values_in(&self, literals: &[Literal], session: &dyn Catalog) -> Option<Vec<(ParameterId, Literal)>> {
         let holds = |(input, value): &Read| settings::read(session, input, 0).is_ok_and(|own| own == *value);
-        let literals = self.split(literals).1;
-        if literals.len() != self.literals
-            || !self.fixed.iter().all(|(at, fixed)| literals[*at] == *fixed)
-            || !self.guards.iter().all(holds)
-        {
+        let literals = &*self.padded(self.split(literals).1)?;
+        if !self.fixed.iter().all(|(at, fixed)| literals[*at] == *fixed) || !self.guards.iter().all(holds) {
             return None;
         }
         let (mut values, mut moment) = (Vec::with_capacity(self.lifted.len()), None);

@@ -174,7 +174,8 @@ fn the_cache_changes_no_result_and_no_error() {
         let is_query = STATEMENTS[at].contains("SELECT");
         let zone = format!("SET TIME ZONE '{}'", random.pick(ZONES));
         [&cached, &uncached].into_iter().for_each(|session| drop(run(session, &zone, &[]).unwrap()));
-        for _ in 0..8 {
+        for turn in 0..8 {
+            let template = template.replace(" IN (", &format!(" IN ({}", "?, ".repeat(2 - turn % 3)));
             let (mut sql, mut values, is_prepared) = (template.clone(), vec![], random.below(3) == 0);
             for _ in template.matches('?') {
                 if is_prepared {
