@@ -119,3 +119,16 @@ fn prefixes_use_indexes() {
         assert!(pair.notes(sql, "notes (note)"), "{collation}");
     }
 }
+
+#[test]
+fn facts_are_grouped_before_they_meet_collated_strings() {
+    let pair = Pair::new();
+    for sql in [
+        "CREATE TABLE people AS SELECT i AS id, ('n' || i) COLLATE utf8mb4_general_ci AS name FROM generate_series(1, 70000) g (i)",
+        "CREATE TABLE visits AS SELECT i % 7000 * 10 AS person, i % 7 AS n FROM generate_series(1, 100000) g (i)",
+    ] {
+        assert!(pair.compare(sql));
+    }
+    let sql = "SELECT name, sum(n) FROM people JOIN visits ON person = id GROUP BY name";
+    assert!(pair.compare(sql) && pair.notes(sql, "part = sum(n)"));
+}

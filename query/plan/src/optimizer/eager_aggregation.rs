@@ -106,7 +106,7 @@ impl Rule<'_> {
                 && (leaves > 1.0 || join.build == side.side || groups < costs.min_rewrite_input);
             let pays = pays(costs, a_group, leaves);
             side.saves_strings = pays && {
-                let (other, keys) = (join.side(side.side.other()), above.keys.iter().map(|(_, key)| key));
+                let (other, keys) = (join.side(side.side.other()), above.keys.iter().map(|(_, key)| key.without_collation_key()));
                 let fields = other.fields();
                 let strings = keys.filter(|key| matches!(key, Expr::Column(_, DataType::Utf8)) && key.reads_only(&fields));
                 saves_strings(costs, rows, pairs, &self.estimator.plan(other), strings)

@@ -203,7 +203,7 @@ fn decided(plan: &Plan, predicate: &Expr) -> Option<bool> {
 
 /// Those of the expressions that are columns and nothing else.
 fn columns<'a>(exprs: impl Iterator<Item = &'a Expr>) -> Vec<(ColumnId, DataType)> {
-    exprs.filter_map(|e| Some((e.as_column()?, e.data_type()))).collect()
+    exprs.map(Expr::without_collation_key).filter_map(|e| Some((e.as_column()?, e.data_type()))).collect()
 }
 
 /// Splits predicates into those that may go below, in terms of the columns there, and those that stay.
