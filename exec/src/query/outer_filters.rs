@@ -18,6 +18,7 @@ use stoa_plan::{Value, Values};
 
 use crate::Result;
 use crate::context::held::{Held, rows};
+use crate::operators::join::keys::Probes;
 use crate::operators::join::runtime_filter::{FilterKeys, MOST_LISTED, MOST_STRINGS, drops_probe_rows};
 use crate::query::executor::Executor;
 use crate::query::join::side_key;
@@ -159,7 +160,7 @@ pub(super) fn publish_received(fragment: &Query, exec: &Executor<'_>) -> Result<
             let at = received.layout.position(*column)?;
             let keys =
                 received.batches.iter().map(|batch| Ok(batch.load()?.columns.swap_remove(at))).collect::<Result<Vec<_>>>()?;
-            if let Some(keys) = FilterKeys::of(&keys, field.ty, None)? {
+            if let Some(keys) = FilterKeys::of(&keys, field.ty, None, Probes::Many)? {
                 exec.once.publish(*id, keys);
             }
         }

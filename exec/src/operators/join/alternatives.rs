@@ -5,7 +5,7 @@ use arrow::array::ArrayRef;
 use stoa_plan::DataType;
 
 use super::index::{Cursor, Index, Pairs, Question, Wanted};
-use super::keys::{EntryCodes, KeyForm};
+use super::keys::{EntryCodes, KeyForm, Probes};
 use super::members::Members;
 use crate::expression::Expression;
 use crate::{Batch, QueryContext, Result};
@@ -45,7 +45,7 @@ impl Alternatives {
         for key in keys {
             let Ok(column) = key.evaluate(rows) else { return Ok(None) };
             let (columns, types) = ([common, &[column]].concat(), [types, &[key.data_type()]].concat());
-            let (form, codes, slots) = KeyForm::new(&columns, &types, rows.rows as u32, false, ctx)?;
+            let (form, codes, slots) = KeyForm::new(&columns, &types, (rows.rows as u32, Probes::Many), false, ctx)?;
             let (index, ranks) = Index::new(codes.clone(), slots, Question::Rows, ctx)?;
             all.push(Alternative { form, index, ranks, codes, slots: slots as u64 });
         }

@@ -14,7 +14,7 @@ use super::band::Band;
 use super::build::{PARALLEL_ROWS, TablePlan};
 use super::index::{Index, Question};
 use super::indexing::Indexer;
-use super::keys::{KeyCode, KeyForm, integers, most_dense_codes};
+use super::keys::{KeyCode, KeyForm, integers};
 use super::members::Members;
 use super::narrow::{self, Frame};
 use super::pieces::{Pieces, map_tasks};
@@ -65,12 +65,12 @@ impl TablePlan {
     ) -> Result<(JoinTable, Vec<(FilterId, FilterKeys)>)> {
         let rows: usize = batches.iter().map(|batch| batch.rows).sum();
         let join = join.filter(|join| drops_probe_rows(join) && !join.publishes.is_empty());
-        let most = most_dense_codes(row_count(rows)?).min(if join.is_some() { MOST_BITS } else { u64::MAX });
+        let most = self.probes.most_dense_codes(row_count(rows)?).min(if join.is_some() { MOST_BITS } else { u64::MAX });
         let pieces = self.only_key(ctx).and_then(|at| Pieces::of_column(batches.iter().map(|batch| &batch.columns[at]), most));
         let Some(pieces) = pieces else {
             let (all, frames) = self.concat(ctx, batches, true)?;
             let keys = join.map(|join| (join, self.keys(&all)));
-            let filters = move || keys.map_or(Ok(vec![]), |(join, keys)| runtime_filters(join, &keys, &ctx.cancel));
+            let filters = move || keys.map_or(Ok(vec![]), |(join, keys)| runtime_filters(join, &keys, self.probes, &ctx.cancel));
             let (table, filters) = both(rows, || self.table(ctx, all, reservation), filters);
             return Ok((JoinTable { frames, ..table? }, filters?));
         };
@@ -116,7 +116,7 @@ impl TablePlan {
     pub fn table(&self, ctx: &QueryContext, all: Batch, reservation: Reservation) -> Result<JoinTable> {
         ctx.cancel.check()?;
         let (keys, rows) = (self.keys(&all), row_count(all.rows)?);
-        let (form, codes, slots) = KeyForm::new(&keys, &self.key_types(), rows, self.null_equals_null, ctx)?;
+        let (form, codes, slots) = KeyForm::new(&keys, &self.key_types(), (rows, self.probes), self.null_equals_null, ctx)?;
         let (index, ranks) = if keys.is_empty() { (Index::All(rows), None) } else { self.index(ctx, codes, slots, &all)? };
         let nulls = nulls_of(&keys);
         let keyed = Keyed { form, index, ranks, null_keys: nulls.as_ref().is_some_and(|n| n.null_count() > 0) };

@@ -9,6 +9,7 @@ use stoa_plan::{DataType, Join};
 use super::Shape;
 use super::band::BandColumns;
 use super::extremes::Comparison;
+use super::keys::Probes;
 use super::parted::{Gathered, StoredSide, room};
 use super::partitioning::Partitioning;
 use super::runtime_filter::GrowingFilters;
@@ -51,6 +52,7 @@ pub(crate) struct TablePlan {
     pub marks_build: bool,
     /// Positions of strings that are only grouped by above the join.
     pub grouped: Vec<usize>,
+    pub probes: Probes,
 }
 
 impl TablePlan {

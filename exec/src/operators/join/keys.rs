@@ -46,16 +46,29 @@ pub(crate) fn common_type(a: DataType, b: DataType) -> DataType {
 
 /// Packed codes are dense if there are at most so many for each build row: as bits with ranks they take what a hash table does;
 const DENSE_CODES_PER_ROW: u64 = 256;
-/// or so many in any case: a megabyte of bits.
+/// or so many in any case: a megabyte of bits,
 const DENSE_CODES_ANYWAY: u64 = 1 << 23;
+/// unless the probes are too few to pay for clearing it.
+const DENSE_CODES_FOR_FEW_PROBES: u64 = 1 << 12;
 /// Beyond so many rows, scattered codes get a hash table, which all threads can build;
 const SCATTERED_BUCKET_ROWS: usize = 1 << 19;
 /// and beyond so many in any case.
 const MOST_BUCKET_ROWS: usize = 1 << 24;
 
-/// The largest range of packed codes that counts as dense.
-pub(super) fn most_dense_codes(rows: u32) -> u64 {
-    (u64::from(rows) * DENSE_CODES_PER_ROW).clamp(DENSE_CODES_ANYWAY, u32::MAX.into())
+/// How many rows may be looked up in a table or a filter.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Probes {
+    /// At most a vector.
+    Few,
+    Many,
+}
+
+impl Probes {
+    /// The largest range of packed codes that counts as dense.
+    pub(super) fn most_dense_codes(self, rows: u32) -> u64 {
+        let anyway = if self == Probes::Few { DENSE_CODES_FOR_FEW_PROBES } else { DENSE_CODES_ANYWAY };
+        (u64::from(rows) * DENSE_CODES_PER_ROW).clamp(anyway, u32::MAX.into())
+    }
 }
 
 /// How keys get their codes, chosen by the build side.
@@ -164,12 +177,12 @@ impl KeyForm {
     pub fn new(
         columns: &[ArrayRef],
         types: &[DataType],
-        rows: u32,
+        (rows, probes): (u32, Probes),
         null_equals_null: bool,
         ctx: &QueryContext,
     ) -> Result<(KeyForm, Vec<u64>, usize)> {
         let hash_zero = ctx.settings.hash_zero;
-        let most = most_dense_codes(rows);
+        let most = probes.most_dense_codes(rows);
         let count = |parts: &[KeyCode]| parts.iter().map(|part| (part.largest() + 1) << part.shift).max().unwrap_or(1);
         let is_fast = !ctx.settings.no_fast_paths && !hash_zero;
         let ((keys, valid), form) = match packed_parts(columns, null_equals_null) {

@@ -14,7 +14,7 @@ use stoa_functions::masks::or_else;
 use stoa_plan::internal::COSTS;
 use stoa_plan::{Collation, DataType, FilterId, Join, JoinKind, Side};
 
-use super::keys::{Integers, extremes, integers};
+use super::keys::{Integers, Probes, extremes, integers};
 use crate::batch::canonical;
 use crate::expression::bounds;
 use crate::{Bounds, CancelToken, Result};
@@ -42,10 +42,10 @@ pub(crate) enum FilterKeys {
 
 impl FilterKeys {
     /// The filter of keys of a type, if they make one.
-    pub fn of(keys: &[ArrayRef], ty: DataType, collation: Option<Collation>) -> Result<Option<FilterKeys>> {
+    pub fn of(keys: &[ArrayRef], ty: DataType, collation: Option<Collation>, probes: Probes) -> Result<Option<FilterKeys>> {
         Ok(match ty {
             DataType::Utf8 => strings(keys)?.map(|keys| FilterKeys::Strings(keys, collation)),
-            _ => key_set(keys).map(|set| {
+            _ => key_set(keys, probes).map(|set| {
                 let is_listed = matches!(set.members, KeyMembers::Bloom(_))
                     && keys.iter().map(|keys| keys.len()).sum::<usize>() <= MOST_LISTED;
                 let all = keys.iter().filter_map(column_integers).flat_map(|integers| integers.values.into_owned());
@@ -96,11 +96,16 @@ impl FilterKeys {
 }
 
 /// The run-time filters over the build keys of a join that [`drops_probe_rows`].
-pub(crate) fn runtime_filters(join: &Join, keys: &[ArrayRef], cancel: &CancelToken) -> Result<Vec<(FilterId, FilterKeys)>> {
+pub(crate) fn runtime_filters(
+    join: &Join,
+    keys: &[ArrayRef],
+    probes: Probes,
+    cancel: &CancelToken,
+) -> Result<Vec<(FilterId, FilterKeys)>> {
     let mut filters = Vec::new();
     for (id, on) in &join.publishes {
         let Some((keys, (key, _))) = keys.get(*on as usize).zip(join.on.get(*on as usize)) else { continue };
-        let keys = FilterKeys::of(std::slice::from_ref(keys), key.data_type(), join.filter_collation(*on))?;
+        let keys = FilterKeys::of(std::slice::from_ref(keys), key.data_type(), join.filter_collation(*on), probes)?;
         filters.extend(keys.map(|keys| (*id, keys)));
         cancel.check()?;
     }
@@ -243,14 +248,15 @@ pub(super) fn column_integers(array: &ArrayRef) -> Option<Integers<'_>> {
 }
 
 /// The keys as a set, if they are such integers.
-fn key_set(arrays: &[ArrayRef]) -> Option<KeySet> {
+fn key_set(arrays: &[ArrayRef], probes: Probes) -> Option<KeySet> {
     let all: Vec<Integers<'_>> = arrays.iter().map(column_integers).collect::<Option<_>>()?;
     let Some((min, max)) = all.iter().filter_map(extremes).reduce(|a, b| (a.0.min(b.0), a.1.max(b.1))) else {
         return Some(no_keys());
     };
     let rows: usize = all.iter().map(|integers| integers.values.len()).sum();
+    let most = if probes == Probes::Few { probes.most_dense_codes(rows as u32).min(MOST_BITS) } else { MOST_BITS };
     let mut keys = match max.abs_diff(min) {
-        range @ ..MOST_BITS => GrowingKeys::new(Some(min), range as usize / 64 + 1),
+        range if range < most => GrowingKeys::new(Some(min), range as usize / 64 + 1),
         _ => GrowingKeys::new(None, (rows * BLOOM_BITS / 64).next_power_of_two()),
     };
     all.iter().try_for_each(|integers| keys.add_within(integers, (min, max)))?;

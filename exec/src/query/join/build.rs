@@ -11,6 +11,7 @@ use crate::context::profile::LocalCounts;
 use crate::operators::join::band::BandColumns;
 use crate::operators::join::build::{BuildRows, BuildSink, TablePlan};
 use crate::operators::join::extremes::Comparison;
+use crate::operators::join::keys::Probes;
 use crate::operators::join::parted::StoredBuild;
 use crate::operators::join::runtime_filter::FilterKeys;
 use crate::operators::join::{Fate, Shape};
@@ -140,6 +141,7 @@ fn input(exec: &Executor<'_>, plan: &Plan, join: &Join, side: Side, scope: &Scop
         band,
         null_equals_null: join.null_equals_null,
         grouped,
+        probes: if exec.inline.is_some() { Probes::Few } else { Probes::Many },
         marks_build: shape.build == Fate::Mark && matches!(&join.kind, JoinKind::LeftMark(mark) if mark.nullable),
     };
     Ok((pipeline, plan))
