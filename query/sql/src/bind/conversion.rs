@@ -16,6 +16,9 @@ use super::{Binder, NoTables, collations, numbers, template};
 use crate::parameters::{Conversion, Operand, Prefix, Read, Usage};
 use crate::{Catalog, SessionNames, SqlError, TableInfo, Variable, literal_tokens};
 
+/// The binder computes the collation key of any string of up to this many bytes.
+const SHORT_TEXT: usize = 256;
+
 /// The position of the literal that an expression consists of, and its prefixes from the innermost.
 pub(super) fn prefixed_literal(written: &Ast) -> Option<(Location, Vec<Prefix>)> {
     match written {
@@ -150,6 +153,13 @@ impl Conversion {
         let literal = literals.get(*at).filter(|_| prefixes.is_empty())?;
         match (self.usage, &literal.value) {
             (Usage::Pattern { .. }, _) => None,
+            (Usage::Compared(DataType::Collated(collation), _), Value::Str(text))
+                if literal.ty == DataType::Utf8 && !collation.is_binary() && text.len() <= SHORT_TEXT =>
+            {
+                let mut key = String::with_capacity(text.len());
+                collation.write_key(text, &mut key);
+                self.typed(&Literal { ty: DataType::Utf8, value: Value::Str(key) })
+            }
             (Usage::Compared(column, _) | Usage::Stored(column), _) if column != self.ty => None,
             _ if is_bound_unchanged(literal)
                 && let Some(value) = self.typed(literal) =>

@@ -12,8 +12,9 @@ use stoa_sql::Shape;
 use crate::{Embedded, Error, Outcome, Session};
 
 const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, i TINYINT, b BIGINT, w BIGINT UNSIGNED, d DECIMAL(9,2), r FLOAT, f DOUBLE,
-        s TEXT, u UUID, day DATE, ts TIMESTAMP, tz TIMESTAMPTZ, tm TIME, ok BOOLEAN, x BLOB, j JSON);
-    INSERT INTO t VALUES
+        s TEXT, u UUID, day DATE, ts TIMESTAMP, tz TIMESTAMPTZ, tm TIME, ok BOOLEAN, x BLOB, j JSON,
+        ci TEXT COLLATE utf8mb4_general_ci DEFAULT 'Junk ');
+    INSERT INTO t (id, i, b, w, d, r, f, s, u, day, ts, tz, tm, ok, x, j) VALUES
     (0, 0, 0, 0, 0, 0, 0, '7', 'a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11', '2024-01-02', '2024-01-02', '2024-01-02', '10:00', false, '7', '7'),
     (1, 1, 1, 1, 1.5, 0.1, 0.1, '100', NULL, '2024-01-03', '2024-01-02 10:00', '2024-01-02 08:00', '00:00', true, '', '1.50'),
     (2, -5, -5, 7, -5, -5, 2.5, '1.50', NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL),
@@ -36,7 +37,7 @@ const ZONES: &str = "UTC|UTC|+02:00|America/New_York";
 const COLUMNS: [(&str, &str, &str); 5] = [
     ("id|i|b|w|d|r|f|ok", NUMBERS, "||-|-|- -"),
     ("s|j", NUMBERS, "|-"),
-    ("s|x|ok|b|d", STRINGS, "||-|VARCHAR(1) "),
+    ("s|ci|ci|x|ok|b|d", STRINGS, "||-|VARCHAR(1) "),
     ("day|ts|tz|tm", TIMES, "||DATE |TIMESTAMP |TIMESTAMP(0) |TIMESTAMPTZ "),
     ("u", UUIDS, "||UUID "),
 ];
