@@ -78,12 +78,17 @@ class Server:
             raise SystemExit(f"{found} instead of {expected} from {statement}")
 
 
-@contextlib.contextmanager
-def cold_server(args: argparse.Namespace, data: pathlib.Path, report: bool = False) -> Iterator[Server]:
-    for path in filter(pathlib.Path.is_file, data.rglob("*")):
+def evict(folder: pathlib.Path) -> None:
+    """Drops its files from the page cache."""
+    for path in filter(pathlib.Path.is_file, folder.rglob("*")):
         with path.open("rb") as file:
             os.fsync(file)
             os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+@contextlib.contextmanager
+def cold_server(args: argparse.Namespace, data: pathlib.Path, report: bool = False) -> Iterator[Server]:
+    evict(data)
     pymysql, port = importlib.import_module("pymysql"), free_port()
     command = [args.stoa, "serve", f"--data={data}", f"--memory-limit={args.memory_limit}", "--scrub-rate=0", "--log-level=warn",
                f"--mysql-listen=127.0.0.1:{port}", "--flight=127.0.0.1:0", "--http=127.0.0.1:0"]
