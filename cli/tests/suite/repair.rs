@@ -100,6 +100,52 @@ fn statements_repair_what_they_read_and_moves_keep_the_healthy_copy() {
     assert_eq!(cluster.ok(SUMS), expected);
 }
 
+/// The log has only the changed column of an update of these rows.
+const WIDE_ROWS: &str = "CREATE TABLE t (id INT PRIMARY KEY, v INT, body TEXT);
+    INSERT INTO t SELECT i, 0, (SELECT string_agg(md5(concat(i, '-', k)), '') FROM range(100) h(k)) FROM range(300) g(i);
+    OPTIMIZE TABLE t FLUSH";
+const DIGEST: &str = "SELECT md5(string_agg(concat(id, v, body), '' ORDER BY id)) FROM t";
+
+fn assert_replica_has_the_same_rows(cluster: &Cluster, master: usize) {
+    let expected = cluster.ok(DIGEST);
+    cluster.signal(master, "KILL");
+    cluster.wait_for_failover(master);
+    wait_until("the replica answers", || cluster.sql(DIGEST).status.success());
+    assert_eq!(cluster.ok(DIGEST), expected);
+}
+
+#[test]
+fn a_replica_repairs_the_file_from_which_it_completes_an_update() {
+    let (cluster, master, replica) = start("0");
+    cluster.ok(WIDE_ROWS);
+    let file = &File::all(&cluster, replica)[0];
+    let overwrite = |file: &File| fs::write(&file.0, vec![7; file.1.len()]).unwrap();
+    // The later updates use pages that were verified before.
+    for (id, damage) in (1..).zip([|file: &File| fs::remove_file(&file.0).unwrap(), overwrite, overwrite]) {
+        damage(file);
+        cluster.ok(&format!("UPDATE t SET v = v + 1 WHERE id = {id}"));
+        wait_until("the file is repaired", || file.is_healthy());
+    }
+    cluster.wait_for_replicas(1);
+    assert_replica_has_the_same_rows(&cluster, master);
+}
+
+#[test]
+fn a_replica_is_copied_again_if_an_update_needs_a_file_that_no_leaf_has() {
+    let (cluster, master, replica) = start("0");
+    // A replica whose last record adds a removed segment gets a full copy in any case.
+    cluster.ok(&format!("{WIDE_ROWS}; DELETE FROM t WHERE id = 1"));
+    cluster.signal(replica, "KILL");
+    cluster.wait_for_failover(replica);
+    fs::remove_file(&File::all(&cluster, replica)[0].0).unwrap();
+    cluster.ok("UPDATE t SET v = v + 1 WHERE id = 7");
+    wait_until("the table is emptied", || cluster.sql("TRUNCATE t").status.success());
+    cluster.ok("INSERT INTO t VALUES (1, 2, 'new')");
+    cluster.start_again();
+    cluster.wait_for_replicas(1);
+    assert_replica_has_the_same_rows(&cluster, master);
+}
+
 #[test]
 fn a_load_whose_new_file_is_damaged_fails_or_is_repaired() {
     let (cluster, master, _) = start("0");

@@ -1,4 +1,5 @@
 //! A replica on a full disk skips to the state of its master, because the deletion that frees its space follows records that do not fit.
+//! So does one whose damaged file has left the master: the updates in the log take their other columns from it.
 //!
 //! The old copy stays until the new one is complete, if both fit. Otherwise it is deleted first, provided that the master has verified its
 //! own files and that the old copy cannot hold acknowledged writes which the master lacks.
@@ -18,7 +19,7 @@ use crate::replication::sent;
 const RELEASE: Duration = Duration::from_secs(2);
 
 impl Partition {
-    /// Begins a full copy if space is short and the master's state fits.
+    /// Begins a full copy if the log cannot be replayed and the master's state fits.
     pub fn resync(&self, offer: &ResyncOffer) -> Result<ResyncReply> {
         let old = self.log_for(offer.feeder)?;
         let (generation, lineage) = {
@@ -42,7 +43,7 @@ impl Partition {
         }
         drop(old);
         self.begin_resync(offer.feeder, &plan, deletes_first)?;
-        tracing::info!(deletes_first, "{} has no space to replay the log: copying the state of its master", self.name());
+        tracing::info!(deletes_first, "{} cannot replay the log: copying the state of its master", self.name());
         if deletes_first {
             let _ = fs::remove_dir_all(folder(&self.home, self.ordinal, generation));
             let _ = fs::remove_dir_all(unfinished(&self.home, self.ordinal, generation + 1));

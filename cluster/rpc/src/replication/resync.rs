@@ -8,7 +8,7 @@ use crate::direct::{Method, decode, encode};
 use crate::leaf::LeafService;
 use crate::leaf::client::RemoteLeaf;
 
-/// The state of a master, for an out-of-sync replica that may have no space to replay the log.
+/// The state of a master, for an out-of-sync replica that may be unable to replay the log.
 #[derive(Debug)]
 pub struct ResyncOffer {
     /// The storage name of the database.

@@ -1,10 +1,12 @@
-//! A full copy for a replica that has no space to replay its master's log. It shares the segments that the replica has already.
+//! A full copy for a replica that cannot replay its master's log. It shares the segments that the replica has already.
+//!
+//! Either it has no space, or an update in the log needs rows of a damaged file that the master no longer has.
 
 use std::collections::{BTreeSet, HashMap};
 use std::path::Path;
 use std::sync::Arc;
 
-use super::CopyReceiver;
+use super::{CopyReceiver, SegmentFile};
 use crate::disk::reserve::{Purpose, Reserve};
 use crate::error::io_error;
 use crate::segment::{FileFingerprint, check_fingerprint};
@@ -23,7 +25,7 @@ pub struct Resync {
 
 impl Resync {
     /// Compares a replica with the master's files. `manifest_bytes` of the master replace the replica's `other_bytes` outside segments.
-    /// `None` unless the disk is short of space.
+    /// `None` unless the disk is short of space, or the master cannot repair a damaged file.
     #[must_use]
     pub fn plan<'a>(
         replica: &Database,
@@ -31,10 +33,14 @@ impl Resync {
         manifest_bytes: u64,
         other_bytes: u64,
     ) -> Option<Resync> {
-        let reserve = replica.files.reserve.clone().filter(|reserve| reserve.is_short())?;
+        let (reserve, own_files) = (replica.files.reserve.clone()?, replica.copy_source().files());
         let mut missing: HashMap<&str, FileFingerprint> = files.collect();
+        let is_lost = |own: &SegmentFile| own.segment.file().is_damaged() && !missing.contains_key(own.name.as_str());
+        if !reserve.is_short() && !own_files.iter().any(is_lost) {
+            return None;
+        }
         let (mut shared, mut obsolete) = (Vec::new(), other_bytes);
-        for own in replica.copy_source().files() {
+        for own in own_files {
             let wanted = missing.get(own.name.as_str());
             if wanted.is_some_and(|content| check_fingerprint(&*replica.files.disk, &own.path, *content).is_ok()) {
                 missing.remove(own.name.as_str());
