@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use arrow::array::{ArrayRef, UInt32Array};
 use arrow::compute::take;
@@ -13,6 +14,7 @@ use roaring::RoaringBitmap;
 use super::Database;
 use super::patch::{self, Overlay};
 use crate::Result;
+use crate::cache::Charged;
 use crate::definition::TableDef;
 use crate::options::Options;
 use crate::table::address::RowLocation;
@@ -22,6 +24,9 @@ use crate::table::{Partition, Stored, Table};
 const MARGIN_FRACTION: usize = 128;
 /// The size of a forwarding address.
 const FORWARD_BYTES: usize = size_of::<u32>();
+
+/// The bytes that the running folds of this process have reserved.
+static RESERVED: AtomicU64 = AtomicU64::new(0);
 
 /// Live rows in memory: their numbers, ascending, and their positions in a segment.
 type Versions = Vec<(u64, u32)>;
@@ -33,6 +38,28 @@ pub(super) struct Fold<'a> {
     pub versions: Versions,
     /// The ordinals in which the sources differ.
     changed: Vec<u32>,
+    peak_bytes: u64,
+}
+
+/// The memory of some folds, which are written one at a time. It counts toward the column cache, as that of an index build does.
+pub(super) struct FoldMemory(Charged<u64>);
+
+impl FoldMemory {
+    /// `None` if there are no folds, or they are of a flush and other folds leave no room. A leaf flushes all of its partitions at
+    /// once, and a plain flush needs far less. Merges are throttled, and would need more without their fold.
+    pub fn reserve(folds: &[Fold<'_>], options: &Options) -> Option<FoldMemory> {
+        let bytes = folds.iter().map(|fold| fold.peak_bytes).max()?;
+        let limit = if folds.iter().all(|fold| fold.versions.is_empty()) { u64::MAX } else { options.merge_memory };
+        let add = |reserved: u64| reserved.checked_add(bytes).filter(|all| *all <= limit);
+        RESERVED.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).ok()?;
+        Some(FoldMemory(Charged::new(bytes, bytes as usize)))
+    }
+}
+
+impl Drop for FoldMemory {
+    fn drop(&mut self) {
+        RESERVED.fetch_sub(*self.0, Ordering::Relaxed);
+    }
 }
 
 /// The first group of siblings in a partition that can be folded into one.
@@ -49,17 +76,20 @@ pub(super) fn of_siblings<'a>(part: &'a Partition, options: &Options) -> Result<
         let changed = Vec::from_iter((0..first.ordinals() as u32).filter(differs));
         let live = segments.iter().fold(RoaringBitmap::new(), |all, stored| all | stored.live());
         let are_disjoint = live.len() == segments.iter().map(|stored| stored.rows()).sum::<u64>();
-        if are_disjoint && !changed.is_empty() && fits(&segments, &changed, options)? {
-            return Ok(Some(Fold { segments, versions: vec![], changed }));
+        if are_disjoint
+            && !changed.is_empty()
+            && let Some(peak_bytes) = fitting_peak(&segments, &changed, options)?
+        {
+            return Ok(Some(Fold { segments, versions: vec![], changed, peak_bytes }));
         }
     }
     Ok(None)
 }
 
-/// Rows in memory need not be counted: a fold pays only if it needs about as much memory as their plain flush.
-fn fits(segments: &[&Stored], changed: &[u32], options: &Options) -> Result<bool> {
+/// The peak memory of a fold, unless that is too much. Rows in memory need not be counted: their plain flush would copy them too.
+fn fitting_peak(segments: &[&Stored], changed: &[u32], options: &Options) -> Result<Option<u64>> {
     let peak = segments.iter().map(|stored| patch::peak_bytes(&stored.segment, changed)).sum::<Result<u64>>()?;
-    Ok(peak <= options.merge_memory.min(options.segment_bytes as u64))
+    Ok((peak <= options.merge_memory.min(options.segment_bytes as u64)).then_some(peak))
 }
 
 /// The folds that write less than a plain flush of the rows below `through` does.
@@ -81,9 +111,9 @@ pub(super) fn of_memory<'a>(database: &Database, def: &TableDef, part: &'a Parti
         // The rows are complete, so a damaged segment need not stop their flush.
         let pays = has_room
             && stored.segment.files().all(|file| !file.is_damaged())
-            && patch::pays(database, def, &stored.segment, &changed, rows.len(), margin).ok()?
-            && fits(&[stored], &changed, options).ok()?;
-        pays.then(|| Fold { segments: vec![stored], versions, changed })
+            && patch::pays(database, def, &stored.segment, &changed, rows.len(), margin).ok()?;
+        let peak_bytes = pays.then(|| fitting_peak(&[stored], &changed, options).ok()?)??;
+        Some(Fold { segments: vec![stored], versions, changed, peak_bytes })
     };
     by_segment.into_iter().filter_map(fold).collect()
 }
@@ -113,5 +143,21 @@ impl Fold<'_> {
         let segment: Arc<_> = patch::write(database, place, first, &self.changed, &overlays)?;
         let live = self.segments.iter().fold(RoaringBitmap::from_iter(&rows_of_versions), |all, stored| all | stored.live());
         Ok(Stored::with_live(segment, live))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_folds_of_all_flushes_share_the_memory_of_one_merge() {
+        let options = Options { merge_memory: 1 << 20, ..Options::default() };
+        let fold = |versions: Versions| Fold { segments: vec![], versions, changed: vec![], peak_bytes: 600 << 10 };
+        let (of_flush, of_merge) = ([fold(vec![(0, 0)]), fold(vec![(1, 0)])], [fold(vec![])]);
+        let running = FoldMemory::reserve(&of_flush, &options).unwrap();
+        assert!(FoldMemory::reserve(&of_flush, &options).is_none() && FoldMemory::reserve(&of_merge, &options).is_some());
+        drop(running);
+        assert!(FoldMemory::reserve(&of_flush, &options).is_some());
     }
 }

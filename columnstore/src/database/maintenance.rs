@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use parking_lot::MutexGuard;
 
 use super::Database;
-use super::fold::{self, Fold};
+use super::fold::{self, Fold, FoldMemory};
 use super::merge_policy::{due_merge, fit_to_disk, forced_merge, is_reclaim_due};
 use super::prepared_deletes::MovedRows;
 use super::rewrite::RewriteJob;
@@ -154,7 +154,8 @@ impl Database {
             let _scope = matches!(task, Task::Flush(..)).then(|| self.options.scheduler.maintenance_task().enter());
             let rewrite = |job: &RewriteJob<'_>| self.options.scheduler.workers().install(|| self.rewrite(table, partition, job));
             // Whatever stops a fold, such as damage or a full disk, need not stop the job.
-            let has_folded = !folds.is_empty() && rewrite(&RewriteJob::folding(folds, job.through)).is_ok_and(|moved| moved);
+            let has_folded = FoldMemory::reserve(&folds, &self.options)
+                .is_some_and(|_memory| rewrite(&RewriteJob::folding(folds, job.through)).is_ok_and(|moved| moved));
             if has_folded { Ok(true) } else { rewrite(&job) }
         })
     }
