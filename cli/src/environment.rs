@@ -101,6 +101,12 @@ pub const VARIABLES: [Variable; 37] = [
 
 /// Continues [`VARIABLES`], whose length is part of the Rust API.
 const MORE_VARIABLES: &[Variable] = &[
+    production(
+        "STOA_MAPPED_FILES",
+        Takes::Count,
+        "half of vm.max_map_count",
+        "Memory-mapped files above which the column cache closes unused ones; capped at the default",
+    ),
     test(
         Periods::VARIABLE,
         Takes::Text,

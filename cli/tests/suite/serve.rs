@@ -37,6 +37,12 @@ impl Server {
         status.split_whitespace().skip_while(|word| *word != "RssAnon:").nth(1).unwrap().parse().unwrap()
     }
 
+    /// How many of its mappings are of files below a folder.
+    #[cfg(target_os = "linux")]
+    pub fn mapped_files(&self, folder: &Path) -> usize {
+        std::fs::read_to_string(format!("/proc/{}/maps", self.child.id())).unwrap().matches(folder.to_str().unwrap()).count()
+    }
+
     pub fn stop(mut self) -> String {
         let pid = self.child.id().to_string();
         assert!(Command::new("kill").args(["-TERM", &pid]).status().unwrap().success());

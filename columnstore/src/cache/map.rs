@@ -6,16 +6,8 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::RwLock;
 
-use super::slot::{Evict, Eviction, Usage};
+use super::slot::{Evict, Evictable, Eviction, Usage};
 use super::{Charged, Group, admit};
-
-/// A value of a [`CachedMap`].
-pub(crate) trait Evictable: Send + Sync + 'static {
-    /// Whether it owns other cached values, which are evicted first.
-    fn has_cached_parts(&self) -> bool {
-        false
-    }
-}
 
 type Members<T> = RwLock<BTreeMap<u64, Arc<Member<T>>>>;
 
@@ -53,6 +45,12 @@ impl<T: Evictable> CachedMap<T> {
         }
         first
     }
+
+    /// Forgets a value. Its pins stay valid.
+    pub(crate) fn remove(&self, key: u64) {
+        // It is freed outside the lock.
+        let _removed = self.0.write().remove(&key);
+    }
 }
 
 impl<T> Deref for Member<T> {
@@ -66,14 +64,15 @@ impl<T> Deref for Member<T> {
 impl<T: Evictable> Evict for Member<T> {
     fn try_evict(&self) -> Eviction {
         let Some(map) = self.map.upgrade() else { return Eviction::Done };
-        // The map has one reference, and the caller another.
+        // The map has one reference, and the caller another. `None`: it was removed, and its key may have another value.
         let is_pinned = |members: &BTreeMap<u64, Arc<Self>>| {
-            members.get(&self.key).is_some_and(|own| Arc::strong_count(own) > 2) || self.has_cached_parts()
+            let own = members.get(&self.key).filter(|own| std::ptr::eq(Arc::as_ptr(own), self))?;
+            Some(Arc::strong_count(own) > 2 || self.is_in_use())
         };
-        let was_pinned = is_pinned(&map.read());
+        let Some(was_pinned) = is_pinned(&map.read()) else { return Eviction::Done };
         self.usage.evict(was_pinned, || {
             let mut members = map.write();
-            !is_pinned(&members) && members.remove(&self.key).is_some()
+            is_pinned(&members) == Some(false) && members.remove(&self.key).is_some()
         })
     }
 }
@@ -85,7 +84,7 @@ mod tests {
     use super::*;
 
     impl Evictable for Arc<AtomicBool> {
-        fn has_cached_parts(&self) -> bool {
+        fn is_in_use(&self) -> bool {
             self.load(Ordering::Relaxed)
         }
     }

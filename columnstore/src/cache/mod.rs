@@ -1,10 +1,10 @@
-//! The column cache: footers, open columns, their dictionaries, and whatever else can be derived from a segment file again.
+//! The column cache: open files, footers, open columns, their dictionaries, and whatever else can be derived from a segment file again.
 //!
 //! There is one cache per process. Each value lives in a [`Cached`] slot or a [`CachedMap`] of its segment, so a hit takes no global
 //! lock. A [`Charged`] value counts until it is dropped, which lets a column grow after it was opened.
 //!
 //! The cache may use half of the memory that queries leave free. Beyond that, the CLOCK algorithm empties slots. It skips values that
-//! are pinned by an `Arc` or by a [`Hold`] on their segment.
+//! are pinned by an `Arc` or by a [`Hold`] on their segment. The hand also turns while too many files are mapped.
 
 mod arrays;
 mod map;
@@ -17,8 +17,8 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
-pub(crate) use map::{CachedMap, Evictable, Member};
-pub(crate) use slot::Cached;
+pub(crate) use map::{CachedMap, Member};
+pub(crate) use slot::{Cached, Evictable};
 use slot::{Evict, Eviction};
 
 /// The memory limit of a process without a node, such as `stoa check`.
@@ -29,6 +29,8 @@ const RESERVED_FRACTION: usize = 16;
 const STEP: usize = 128 << 10;
 /// The hand gives up after one pinned slot for this many new bytes. The next charge continues where it stopped.
 const BYTES_PER_PINNED_SLOT: usize = 1 << 10;
+/// The turns that evict all of an unused segment: two each for its columns, then its footer entries, then its file.
+const TURNS: usize = 6;
 
 static BYTES: AtomicUsize = AtomicUsize::new(0);
 static MISSES: AtomicU64 = AtomicU64::new(0);
@@ -102,11 +104,17 @@ impl ColumnCache {
     }
 }
 
+/// Evicts values while something other than memory `is_short`. Files go last, so one call could empty the cache before it frees any.
+/// The turns are therefore spread over this many `calls`, between which values that are in use are referenced again.
+pub(crate) fn evict_gradually(calls: usize, is_short: impl Fn() -> bool) {
+    let mut steps = 0..=RING.lock().len() * TURNS / calls.max(1);
+    sweep(&RING, usize::MAX, || is_short() && steps.next().is_some());
+}
+
 /// Turns the hand while the cache `is_full`. It stops after `patience` pinned slots in a row, or if all are pinned.
-fn sweep(ring: &Mutex<VecDeque<Weak<dyn Evict>>>, patience: usize, is_full: impl Fn() -> bool) {
+fn sweep(ring: &Mutex<VecDeque<Weak<dyn Evict>>>, patience: usize, mut is_full: impl FnMut() -> bool) {
     let (slots, mut pinned) = (ring.lock().len(), 0);
-    // The first turn may only clear reference bits, and a footer is evicted after its columns.
-    for _ in 0..3 * slots {
+    for _ in 0..TURNS * slots {
         if pinned >= patience.min(slots) || !is_full() {
             return;
         }

@@ -7,6 +7,16 @@ use parking_lot::RwLock;
 
 use super::{Charged, Group, admit};
 
+/// A value that the cache can hold.
+pub(crate) trait Evictable: Send + Sync + 'static {
+    /// Whether it must stay even without a pin, for example because it owns other cached values.
+    fn is_in_use(&self) -> bool {
+        false
+    }
+}
+
+impl<T: Send + Sync + 'static> Evictable for Charged<T> {}
+
 /// A filled slot, as the clock sees it.
 pub(super) trait Evict: Send + Sync {
     /// Drops the value, unless it is pinned or was used since the last call.
@@ -69,7 +79,7 @@ impl<T> Default for Cached<T> {
     }
 }
 
-impl<T: Send + Sync + 'static> Cached<T> {
+impl<T: Evictable> Cached<T> {
     /// Pins the value, if it is present.
     pub(crate) fn get(&self) -> Option<Arc<T>> {
         let slot = self.0.get()?;
@@ -102,9 +112,9 @@ impl<T: Send + Sync + 'static> Cached<T> {
     }
 }
 
-impl<T: Send + Sync> Evict for Slot<T> {
+impl<T: Evictable> Evict for Slot<T> {
     fn try_evict(&self) -> Eviction {
-        let is_pinned = |charged: &Charged<Arc<T>>| Arc::strong_count(&charged.value) > 1;
+        let is_pinned = |charged: &Charged<Arc<T>>| Arc::strong_count(&charged.value) > 1 || charged.value.is_in_use();
         let was_pinned = self.value.read().as_ref().is_some_and(is_pinned);
         self.usage.evict(was_pinned, || {
             let evicted = self.value.write().take_if(|charged| !is_pinned(charged));
@@ -116,6 +126,8 @@ impl<T: Send + Sync> Evict for Slot<T> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    impl Evictable for u32 {}
 
     /// Two turns of the hand.
     fn sweep(cached: &Cached<u32>) -> bool {

@@ -15,7 +15,7 @@ use super::layout::Reader;
 use super::span::spans;
 use super::text::{self, Framing, Run, Slices, Store};
 use super::width::PACKED;
-use crate::cache::{Cached, Group};
+use crate::cache::{Cached, Evictable, Group};
 use crate::{Error, Result};
 
 /// zstd's level: beyond it, sizes of text of 30 KB a block hardly fall.
@@ -73,6 +73,8 @@ pub(super) struct Compressed {
     rows: usize,
     decoded: Vec<Cached<Slices>>,
 }
+
+impl Evictable for Slices {}
 
 impl fmt::Debug for Compressed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

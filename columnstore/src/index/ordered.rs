@@ -86,7 +86,7 @@ fn sample(key: &[u8]) -> [u32; MAX_SAMPLE_WORDS] {
 
 /// See the module.
 pub(crate) struct OrderedIndex {
-    pages: Pages,
+    pub(super) pages: Pages,
     shape: Shape,
 }
 

@@ -55,6 +55,11 @@ impl Pages {
         Pages { bytes: Buffer::from_vec(bytes), seed, read: None }
     }
 
+    /// The bytes, or if they are mapped, a bit for each read of the operating system.
+    pub(super) fn heap_bytes(&self) -> usize {
+        if self.read.is_some() { self.bytes.len() / (8 * PAGES_PER_READ * PAGE_BYTES) } else { self.bytes.len() }
+    }
+
     pub(super) fn cursor(&self) -> Cursor<'_> {
         Cursor { pages: Cow::Borrowed(self), loaded: 0..0, page: [[0; 4]; WORDS + 1] }
     }

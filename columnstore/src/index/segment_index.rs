@@ -89,6 +89,13 @@ impl SegmentIndex {
         }
     }
 
+    pub(crate) fn heap_bytes(&self) -> usize {
+        match self {
+            SegmentIndex::Hash(index) => index.pages.heap_bytes(),
+            SegmentIndex::Ordered(index) => index.pages.heap_bytes(),
+        }
+    }
+
     /// Verifies the pages that opening did not read.
     pub(crate) fn verify(&self) -> std::result::Result<(), Damaged> {
         let HashIndex { pages, buckets } = match self {

@@ -78,6 +78,10 @@ impl Sketch {
         Sketch { exact: None, count: 0, registers: Vec::new() }
     }
 
+    pub(crate) fn heap_bytes(&self) -> usize {
+        self.exact.as_deref().map_or(0, size_of_val) + self.registers.len()
+    }
+
     /// Adds a value.
     #[inline]
     pub fn insert(&mut self, hash: u64) {

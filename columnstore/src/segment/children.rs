@@ -89,13 +89,10 @@ impl Segment {
             Ok(column)
         } else {
             ensure_may_wait()?;
+            let file = opened.file.pin(self.path())?;
             entry.note_read();
             let repairs = |blob| self.page_repair(opened, ordinal, blob);
-            slot.open(
-                &BlobReader { file: &opened.file, used: &entry.blobs, repairs: Some(&repairs) },
-                footer,
-                &self.stored.cached,
-            )
+            slot.open(&BlobReader { file: &file, used: &entry.blobs, repairs: Some(&repairs) }, footer, &self.stored.cached)
         };
         opened.file.check(self.path(), &footer.extent())?;
         if opened.is_changed(entry.at) {

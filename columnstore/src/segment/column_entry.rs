@@ -33,8 +33,10 @@ impl ColumnEntry {
     }
 }
 
+impl Evictable for Column {}
+
 impl Evictable for ColumnEntry {
-    fn has_cached_parts(&self) -> bool {
+    fn is_in_use(&self) -> bool {
         self.slot.has_columns()
     }
 }

@@ -9,6 +9,7 @@ use arrow::buffer::Buffer;
 use super::FileFingerprint;
 use super::aligned::AlignedWriter;
 use crate::Result;
+use crate::cache::Evictable;
 use crate::checksum::checksum;
 use crate::disk::paged::{PAGE_BYTES, PagedBlob, page_checksum_bytes, page_checksums};
 use crate::disk::{Disk, DiskFile, FileBytes};
@@ -130,6 +131,19 @@ pub(crate) struct SegmentFile {
     fingerprint: FileFingerprint,
 }
 
+/// What opening a [`SegmentFile`] has verified.
+#[derive(Clone, Copy)]
+pub(super) struct FileEnds {
+    footer: (usize, usize),
+    fingerprint: FileFingerprint,
+}
+
+impl Evictable for SegmentFile {
+    fn is_in_use(&self) -> bool {
+        self.file.is_in_use()
+    }
+}
+
 impl SegmentFile {
     /// Checks the ends of a segment's bytes, and the footer's checksum against what is expected.
     pub(crate) fn open(path: &Path, file: FileBytes, expected: FileFingerprint) -> Result<SegmentFile> {
@@ -140,6 +154,23 @@ impl SegmentFile {
         let ends = check_ends(&file, expected);
         file.check(path, &(0..length), 0)?;
         Ok(SegmentFile { footer: ends.map_err(|what| corrupt(path, &what))?, file, fingerprint: expected })
+    }
+
+    /// Opens a segment that was opened before and is at the start of these bytes. That takes constant time: the footer is not verified
+    /// again, because each use of it checks the part that it reads.
+    pub(super) fn reopen(path: &Path, mut file: FileBytes, FileEnds { footer, fingerprint }: FileEnds) -> Result<SegmentFile> {
+        if (file.bytes.len() as u64) < fingerprint.length {
+            return Err(corrupt(path, &format!("it has {} bytes instead of {}", file.bytes.len(), fingerprint.length)));
+        }
+        file.bytes = file.bytes.slice_with_length(0, fingerprint.length as usize);
+        file.prefetch(&file.bytes[footer.1..]);
+        let is_same = stated_fingerprint(&file.bytes) == fingerprint;
+        file.check(path, &(0..fingerprint.length), 0)?;
+        if is_same { Ok(SegmentFile { file, footer, fingerprint }) } else { Err(corrupt(path, &mismatch("its footer"))) }
+    }
+
+    pub(super) fn ends(&self) -> FileEnds {
+        FileEnds { footer: self.footer, fingerprint: self.fingerprint }
     }
 
     /// [`crate::Error::Io`] if the disk could not read some of these bytes.

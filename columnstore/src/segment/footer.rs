@@ -146,7 +146,7 @@ fn write_columns(
         to.set_nulls(from.zone.nulls);
         write_bounds(&from.zone, to.reborrow().init_bounds());
         to.set_distinct(from.distinct);
-        to.set_sketch(&from.sketch.read(&[]).unwrap_or_default().to_bytes());
+        to.set_sketch(&from.sketch.read(|| None).unwrap_or_default().to_bytes());
         to.set_most_frequent(from.frequent.first as u32);
         to.set_tenth_frequent(from.frequent.tenth as u32);
         to.set_raw_bytes(from.raw_bytes);

@@ -4,6 +4,7 @@
 mod aligned;
 mod blobs;
 mod build;
+mod cached_file;
 mod children;
 mod claim;
 mod collated;
@@ -340,7 +341,8 @@ impl Segment {
     pub(crate) fn value_counts(&self, ordinal: usize) -> Result<(Sketch, Frequent)> {
         let (Some(memory), Err(slot)) = (&self.memory, self.place(ordinal)) else {
             let footer = self.footer(ordinal)?;
-            let sketch = footer.sketch.read(self.owner(ordinal).stored.current().map_or(&[], |opened| opened.file.footer()));
+            let stored = &self.owner(ordinal).stored;
+            let sketch = footer.sketch.read(|| stored.current()?.file.pin(&stored.path).ok());
             return Ok((sketch.ok_or_else(|| self.column_error(ordinal, "its sketch is damaged"))?, footer.frequent));
         };
         let (sketch, frequent) = self.on_heap(ordinal, slot)?.counts.get_or_init(|| {
@@ -367,11 +369,11 @@ impl Segment {
 
     /// Checks the ends of its own file and every column's bytes against their checksums, without repairing it.
     pub(crate) fn verify(&self) -> Result<()> {
-        let opened = self.stored.opened_without_repair()?;
+        let file = self.stored.opened_without_repair()?.file.pin(self.path())?;
         (0..self.def.columns.len()).filter(|ordinal| self.place(*ordinal).is_ok()).try_for_each(|ordinal| {
             let footer = self.footer(ordinal)?;
-            let checked = opened.check_column(&footer);
-            opened.file.check(self.path(), &footer.extent())?;
+            let checked = opened::check_column(&file, &footer);
+            file.check(self.path(), &footer.extent())?;
             checked.map_err(|what| self.column_error(ordinal, &what))
         })
     }

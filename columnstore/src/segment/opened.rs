@@ -2,6 +2,7 @@
 //!
 //! A page is verified on first use. After that, a reader compares the file's [`FileStamp`], and verifies the mapping again if it
 //! differs. Readers borrow it without a lock, so a repair does not replace an [`Opened`] but appends a successor.
+//! It also outlives the mapping, which is evictable: a later mapping of the file shows the same changes.
 
 use std::ops::Deref;
 use std::path::Path;
@@ -13,6 +14,7 @@ use parking_lot::Mutex;
 
 use super::FileFingerprint;
 use super::blobs::{BlobReader, UsedBlobs};
+use super::cached_file::CachedFile;
 use super::column_entry::{ColumnEntry, ColumnSlot};
 use super::file::SegmentFile;
 use super::footer::{ColumnFooter, decode_column, decode_footer, required_version};
@@ -62,8 +64,16 @@ impl<'a> PinnedEntry<'a> {
     }
 }
 
+/// Where the bytes of a file are from.
+#[derive(Clone, Copy)]
+pub(super) struct Origin<'a> {
+    pub disk: &'a Arc<dyn Disk>,
+    /// Taken before the file was mapped.
+    pub stamp: Option<FileStamp>,
+}
+
 pub(super) struct Opened {
-    pub file: SegmentFile,
+    pub file: CachedFile,
     pub rows: u64,
     version: u32,
     /// The [`ColumnFooter::digest`] of each column. It also counts the rest of this value.
@@ -88,14 +98,14 @@ pub(super) struct Opened {
 }
 
 impl Opened {
-    /// Verifies the ends and the footer of a file. `stamp` was taken before the file was mapped.
-    pub fn new(path: &Path, bytes: FileBytes, expected: FileFingerprint, stamp: Option<FileStamp>) -> Result<Opened> {
+    /// Verifies the ends and the footer of a file. `origin` is `None` for bytes that cannot be read from the path again.
+    pub fn new(path: &Path, bytes: FileBytes, expected: FileFingerprint, origin: Option<Origin<'_>>) -> Result<Opened> {
         let file = SegmentFile::open(path, bytes, expected)?;
         let (rows, footers) = decode_footer(file.footer()).map_err(|what| corrupt(path, &what))?;
-        let of_file = if file.is_mapped() { 0 } else { file.bytes().len() };
-        let bytes = size_of::<Opened>() + of_file + footers.len() * size_of::<u32>() + footers.len() / 4;
+        let (disk, stamp) = origin.map_or((None, None), |Origin { disk, stamp }| (Some(disk), stamp));
+        let bytes = size_of::<Opened>() + footers.len() * size_of::<u32>() + footers.len() / 4;
         Ok(Opened {
-            file,
+            file: CachedFile::new(file, disk),
             rows,
             version: required_version(&footers),
             digests: Charged::new(footers.iter().map(ColumnFooter::digest).collect(), bytes),
@@ -130,9 +140,10 @@ impl Opened {
             return Err(Error::Invalid(format!("column {at} does not exist in {}", path.display())));
         }
         ensure_may_wait()?;
-        let Some(footer) = self.footer(at) else {
+        let file = self.file.pin(path)?;
+        let Some(footer) = self.footer(&file, at) else {
             // A read error explains the mismatch.
-            self.file.check(path, &self.file.footer_extent())?;
+            file.check(path, &file.footer_extent())?;
             return Err(corrupt(path, "its footer does not match its checksum"));
         };
         let bytes = footer.heap_bytes();
@@ -140,30 +151,26 @@ impl Opened {
     }
 
     /// `None` if the footer has changed since it was verified.
-    fn footer(&self, at: usize) -> Option<ColumnFooter> {
-        decode_column(self.file.footer(), at, self.digests[at])
+    fn footer(&self, file: &SegmentFile, at: usize) -> Option<ColumnFooter> {
+        decode_column(file.footer(), at, self.digests[at])
     }
 
     /// Verifies every byte of the file.
     pub fn verify(&self, path: &Path) -> Result<()> {
+        let file = self.file.pin(path)?;
         // The file verifies its footer before it takes the first column.
-        let verified = self.file.verify((0..self.columns()).filter_map(|at| Some(self.footer(at)?.blobs())));
+        let verified = file.verify((0..self.columns()).filter_map(|at| Some(self.footer(&file, at)?.blobs())));
         // A read error explains the mismatch.
-        self.file.check_since(path, 0)?;
+        file.check_since(path, 0)?;
         verified.map_err(|what| corrupt(path, &what))?;
         self.is_verified.store(true, Ordering::SeqCst);
         Ok(())
     }
 
     /// Whether all columns can be opened: correct checksums do not prove that.
-    pub fn is_usable(&self) -> bool {
-        (0..self.columns()).all(|at| self.footer(at).is_some_and(|footer| self.check_column(&footer).is_ok()))
-    }
-
-    /// Loads and validates all of a column, without repair.
-    pub fn check_column(&self, footer: &ColumnFooter) -> std::result::Result<(), String> {
-        let blobs = BlobReader { file: &self.file, used: &UsedBlobs::default(), repairs: None };
-        ColumnSlot::new(footer).open(&blobs, footer, &Group::default()).map(drop)
+    pub fn is_usable(&self, path: &Path) -> bool {
+        let Ok(file) = self.file.pin(path) else { return false };
+        (0..self.columns()).all(|at| self.footer(&file, at).is_some_and(|footer| check_column(&file, &footer).is_ok()))
     }
 
     /// Records that a column of an earlier opening reads these bytes in place of damaged ones.
@@ -197,26 +204,26 @@ impl Opened {
             if !may_wait() {
                 return;
             }
-            self.find_changes();
+            self.find_changes(path);
             *known = stamp;
         }
         self.compared.fetch_max(now, Ordering::AcqRel);
     }
 
     /// Verifies the mapping, whatever the stamp of the file is.
-    pub fn verify_mapping(&self) {
+    pub fn verify_mapping(&self, path: &Path) {
         if self.file.is_mapped() {
             let _verifying = self.stamp.lock();
-            self.find_changes();
+            self.find_changes(path);
         }
     }
 
-    fn find_changes(&self) {
+    fn find_changes(&self, path: &Path) {
         fence(Ordering::SeqCst);
         let (is_lent, is_verified) = (self.is_lent.load(Ordering::SeqCst), self.is_verified.load(Ordering::SeqCst));
         for at in self.changed.missing(0..self.columns()) {
             let is_read = is_lent || self.read.contains(at);
-            if (is_read || is_verified) && self.has_changed(at, is_lent || is_verified) {
+            if (is_read || is_verified) && self.has_changed(path, at, is_lent || is_verified) {
                 self.changed.set(at);
                 if is_read {
                     self.tainted.fetch_max(self.compared().max(1), Ordering::AcqRel);
@@ -226,15 +233,26 @@ impl Opened {
     }
 
     /// Verifies the pages of a column that were used. If an eviction has lost which those are, or `is_whole`, it verifies all.
-    fn has_changed(&self, at: usize, is_whole: bool) -> bool {
+    fn has_changed(&self, path: &Path, at: usize, is_whole: bool) -> bool {
+        let entry = self.entries.get(at as u64);
+        if let Some(entry) = entry.as_ref().filter(|entry| !is_whole && entry.has_all_pages.get() == Some(&true)) {
+            return entry.blobs.have_changed();
+        }
+        let file = match self.file.pin(path) {
+            Ok(file) => file,
+            // Neither a refusal to wait nor the removal of an evicted file says anything about the bytes that were read.
+            Err(error) => return !error.is_retryable() && !self.file.is_unlinked(path),
+        };
         let differs = |footer: &ColumnFooter| {
             let mut blobs = footer.blobs().into_iter().filter(|blob| blob.length > 0);
-            blobs.any(|blob| !self.file.paged(blob, "").is_ok_and(|blob| blob.verify()))
+            blobs.any(|blob| !file.paged(blob, "").is_ok_and(|blob| blob.verify()))
         };
-        match self.entries.get(at as u64) {
-            Some(entry) if !is_whole && entry.has_all_pages.get() == Some(&true) => entry.blobs.have_changed(),
-            Some(entry) => differs(&entry.footer),
-            None => self.footer(at).is_none_or(|footer| differs(&footer)),
-        }
+        entry.map_or_else(|| self.footer(&file, at).is_none_or(|footer| differs(&footer)), |entry| differs(&entry.footer))
     }
+}
+
+/// Loads and validates all of a column, without repair.
+pub(super) fn check_column(file: &SegmentFile, footer: &ColumnFooter) -> std::result::Result<(), String> {
+    let blobs = BlobReader { file, used: &UsedBlobs::default(), repairs: None };
+    ColumnSlot::new(footer).open(&blobs, footer, &Group::default()).map(drop)
 }

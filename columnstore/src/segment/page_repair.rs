@@ -25,7 +25,7 @@ impl Segment {
             let healthy = stored.recover(failed, unreadable.unwrap_or_else(|| named(damage)))?;
             healthy.lend();
             stored.compare_stamp_if_needed(healthy);
-            healthy.file.blob(blob, "its data").map_err(|damage| named(&damage))
+            healthy.file.pin(&stored.path)?.blob(blob, "its data").map_err(|damage| named(&damage))
         })
     }
 }

@@ -3,13 +3,11 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use super::file::SegmentFile;
 use crate::cache::{Cached, Charged};
 use crate::checksum::checksum;
 use crate::disk::paged::offset_in;
 use crate::index::sketch::Sketch;
-
-/// The most heap memory of a decoded sketch.
-const SKETCH_BYTES: usize = 4 << 10;
 
 #[derive(Clone, Debug)]
 pub(crate) enum FooterSketch {
@@ -34,14 +32,17 @@ impl FooterSketch {
         if let FooterSketch::Stored { place, checksum, .. } = self { Some((place, *checksum)) } else { None }
     }
 
-    /// `None` if its bytes in the footer are damaged.
-    pub(super) fn read(&self, footer: &[u8]) -> Option<Sketch> {
+    /// `None` if it is not cached, and its bytes in the footer of the `file` are unavailable or damaged.
+    pub(super) fn read(&self, file: impl FnOnce() -> Option<Arc<SegmentFile>>) -> Option<Sketch> {
         match self {
             FooterSketch::Built(sketch) => Some(sketch.clone()),
             FooterSketch::Stored { place, checksum: expected, decoded } => {
                 let decode = || {
-                    let bytes = footer.get(place.clone()).map(<[u8]>::to_vec).filter(|bytes| checksum(bytes) == *expected)?;
-                    Some(Charged::new(Sketch::from_bytes(&bytes)?, SKETCH_BYTES))
+                    let bytes =
+                        Some(file()?.footer().get(place.clone())?.to_vec()).filter(|bytes| checksum(bytes) == *expected)?;
+                    let sketch = Sketch::from_bytes(&bytes)?;
+                    let bytes = sketch.heap_bytes();
+                    Some(Charged::new(sketch, bytes))
                 };
                 decoded.get_or_try_insert(|| decode().ok_or(())).ok().map(|sketch| Sketch::clone(&sketch))
             }

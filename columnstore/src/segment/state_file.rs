@@ -10,7 +10,7 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayRef};
 use roaring::RoaringBitmap;
 
-use super::opened::Opened;
+use super::opened::{Opened, Origin};
 use super::sort::sorted;
 use super::{FileFingerprint, Segment, SegmentDisk, SegmentFormat, build_segment};
 use crate::checksum::checksum;
@@ -147,7 +147,7 @@ impl StateFile {
         let written = tail.groups;
         let open_groups = || {
             file.bytes = file.bytes.slice_with_length(0, written.length as usize);
-            let opened = Opened::new(path, file, written, stamp)?;
+            let opened = Opened::new(path, file, written, Some(Origin { disk: &home.disk, stamp }))?;
             opened.verify(path)?;
             // With an `Integrity` of its own, its damage is neither reported as the table's nor repaired from other copies.
             let disk = SegmentDisk { integrity: Integrity::default(), indexer: None, ..home.clone() };
@@ -157,6 +157,18 @@ impl StateFile {
         };
         let groups = (written.length > 0).then(open_groups).transpose()?;
         Ok(StateFile { state: Ok(Arc::new(ViewState { groups, def, deleted: deleted.clone() })), deleted, bytes })
+    }
+
+    /// To be called before the file is replaced or removed, once no further reader can get this. Present readers keep its bytes.
+    pub(super) fn keep_for_readers(self: &Arc<Self>) {
+        let Ok(state) = &self.state else { return };
+        let Some(groups) = &state.groups else { return };
+        // A reader gets each of these from the one before.
+        let is_read = Arc::strong_count(self) > 1 || Arc::strong_count(state) > 1 || Arc::strong_count(groups) > 1;
+        if let Some(opened) = groups.stored.current().filter(|_| is_read) {
+            // After a failure they find the state damaged.
+            let _ = opened.file.keep(groups.path());
+        }
     }
 
     /// Whether no read has failed, and the mapping has not changed since it was verified.

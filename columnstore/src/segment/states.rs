@@ -47,6 +47,10 @@ pub(super) type States = Mutex<BTreeMap<u64, Option<Arc<StateFile>>>>;
 /// The errors of the states whose last build failed, by [`Segment::state_key`].
 pub(super) type StateFailures = Mutex<BTreeMap<u64, String>>;
 
+fn close(file: &mut Option<Arc<StateFile>>) {
+    file.take().iter().for_each(StateFile::keep_for_readers);
+}
+
 impl StoredSegment {
     fn state_path(&self, home: &SegmentDisk, key: u64) -> PathBuf {
         home.states.path.join(format!("{}.{key:016x}.state", self.id))
@@ -55,9 +59,10 @@ impl StoredSegment {
     pub(super) fn remove_states(&self, is_removed: impl Fn(u64) -> bool) {
         let Some(home) = self.home() else { return };
         self.state_failures.lock().retain(|key, _| !is_removed(*key));
-        self.states.lock().retain(|key, _| {
+        self.states.lock().retain(|key, file| {
             let removed = is_removed(*key);
             if removed {
+                close(file);
                 // Otherwise it is replaced, or removed when the directory is next opened.
                 let _ = home.disk.remove(&self.state_path(home, *key));
             }
@@ -136,6 +141,7 @@ impl Segment {
         let _ = disk.remove(&temporary);
         let stored = state.write(disk, &temporary, key, deleted.map(Arc::as_ref)).and_then(|()| {
             let mut known = self.stored.states.lock();
+            known.get_mut(&key).into_iter().for_each(close);
             disk.rename(&temporary, &path).map_err(io_error(&path))?;
             let file = StateFile::open(home, self.id(), &path, key, deleted).map(Arc::new);
             known.insert(key, file.as_ref().ok().cloned());
@@ -171,7 +177,7 @@ impl Segment {
 
     /// Makes the next use of a state verify its file again, which finds damage that an open state does not show.
     pub(crate) fn close_states(&self) {
-        self.stored.states.lock().values_mut().for_each(|file| *file = None);
+        self.stored.states.lock().values_mut().for_each(close);
     }
 
     /// Takes its own out of the state files that an earlier process left.

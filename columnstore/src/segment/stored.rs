@@ -3,7 +3,7 @@
 //! A read that fails opens the file again. If that does not help, it fetches the file from the [`crate::RepairSource`], verifies it,
 //! renames it over the damaged one and continues. If the disk does not take the replacement, it is read from memory.
 
-use std::io::{self, ErrorKind};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -14,10 +14,11 @@ use parking_lot::Mutex;
 use stoa_error::Failure;
 
 use super::FileFingerprint;
+use super::cached_file::map;
 use super::claim::Claim;
 use super::file::{SegmentFile, stated_fingerprint};
 use super::indexes::{Indexes, WakeIndexer};
-use super::opened::{Opened, ticks};
+use super::opened::{Opened, Origin, ticks};
 use super::states::{StateFailures, StateFolder, States};
 use crate::cache::Group;
 use crate::disk::{Disk, FileBytes, FileStamp};
@@ -96,6 +97,7 @@ struct RepairState {
 pub struct VerifiedFile {
     path: PathBuf,
     opened: Opened,
+    file: Arc<SegmentFile>,
 }
 
 impl VerifiedFile {
@@ -103,7 +105,11 @@ impl VerifiedFile {
     pub(crate) fn open(disk: &dyn Disk, path: &Path) -> Result<VerifiedFile> {
         let bytes = map(disk, path)?;
         let stated = stated_fingerprint(&bytes.bytes);
-        let file = VerifiedFile { path: path.to_path_buf(), opened: Opened::new(path, bytes, stated, None)? };
+        VerifiedFile::of(path, Opened::new(path, bytes, stated, None)?)
+    }
+
+    fn of(path: &Path, opened: Opened) -> Result<VerifiedFile> {
+        let file = VerifiedFile { path: path.to_path_buf(), file: opened.file.pin(path)?, opened };
         file.confirm().map(|()| file)
     }
 
@@ -115,7 +121,7 @@ impl VerifiedFile {
     /// Its bytes, which may be mapped.
     #[must_use]
     pub fn bytes(&self) -> &[u8] {
-        self.opened.file.bytes()
+        self.file.bytes()
     }
 
     /// Verifies the bytes again, after they were copied.
@@ -130,13 +136,6 @@ impl VerifiedFile {
 /// Checks that a file is the expected one, by its length and footer.
 pub(crate) fn check_fingerprint(disk: &dyn Disk, path: &Path, expected: FileFingerprint) -> Result<()> {
     SegmentFile::open(path, disk.map(path).map_err(io_error(path))?, expected).map(drop)
-}
-
-fn map(disk: &dyn Disk, path: &Path) -> Result<FileBytes> {
-    disk.map(path).map_err(|e| match e.kind() {
-        ErrorKind::NotFound => corrupt(path, "the file is missing"),
-        _ => io_error(path)(e),
-    })
 }
 
 impl StoredSegment {
@@ -210,8 +209,8 @@ impl StoredSegment {
     }
 
     fn open(&self) -> Result<Opened> {
-        let stamp = self.stamp();
-        self.open_bytes(self.bytes()?, stamp)
+        let origin = self.home().map(|home| Origin { disk: &home.disk, stamp: self.stamp() });
+        self.open_bytes(self.bytes()?, origin)
     }
 
     fn bytes(&self) -> Result<FileBytes> {
@@ -221,8 +220,8 @@ impl StoredSegment {
         }
     }
 
-    fn open_bytes(&self, bytes: FileBytes, stamp: Option<FileStamp>) -> Result<Opened> {
-        let opened = Opened::new(&self.path, bytes, self.written, stamp)?;
+    fn open_bytes(&self, bytes: FileBytes, origin: Option<Origin<'_>>) -> Result<Opened> {
+        let opened = Opened::new(&self.path, bytes, self.written, origin)?;
         if opened.rows != self.rows as u64 {
             return Err(corrupt(&self.path, &format!("it has {} rows instead of {}", opened.rows, self.rows)));
         }
@@ -267,7 +266,7 @@ impl StoredSegment {
 
     /// Verifies the bytes that readers see. Columns that have changed are repaired on their next use.
     pub(crate) fn verify_mappings(&self) {
-        self.openings().for_each(Opened::verify_mapping);
+        self.openings().for_each(|opened| opened.verify_mapping(&self.path));
     }
 
     /// Fails if the disk could not read part of the file since that many pages had failed.
@@ -279,7 +278,7 @@ impl StoredSegment {
     pub(crate) fn check_scan(&self, began: u64, since: u64) -> Result<()> {
         for opened in self.openings().filter(|opened| opened.compared() >= began) {
             self.compare_stamp(opened, u64::MAX);
-            let unreadable = opened.file.check_since(&self.path, since).err().inspect(|_| opened.verify_mapping());
+            let unreadable = opened.file.check_since(&self.path, since).err().inspect(|_| opened.verify_mapping(&self.path));
             if opened.taints(began) {
                 let error = unreadable.unwrap_or_else(|| corrupt(&self.path, "it changed while it was being read"));
                 return Err(self.misread(opened, error));
@@ -315,8 +314,7 @@ impl StoredSegment {
     /// Opens the file again and verifies every byte.
     pub(crate) fn verify(&self) -> Result<VerifiedFile> {
         *self.health.verified.lock() = Some((ticks(), self.stamp()));
-        let file = VerifiedFile { path: self.path.clone(), opened: self.open()? };
-        file.confirm().map(|()| file)
+        VerifiedFile::of(&self.path, self.open()?)
     }
 
     /// Verifies the file and repairs it if necessary. Also returns what was wrong with it.
@@ -355,7 +353,7 @@ impl StoredSegment {
         if let Some(newer) = self.current().filter(|now| failed.is_none_or(|failed| !std::ptr::eq(*now, failed))) {
             return Ok(newer);
         }
-        if let Some(file) = self.verify().ok().filter(|file| file.opened.is_usable()) {
+        if let Some(file) = self.verify().ok().filter(|file| file.opened.is_usable(&self.path)) {
             tracing::warn!(%error, "a file is readable again after an error");
             self.note_readable();
             return Ok(self.push(file.opened));
@@ -373,6 +371,8 @@ impl StoredSegment {
                 }
             }
         })?;
+        // Once the file is replaced, an evicted mapping could no longer show what running scans have read.
+        self.verify_mappings();
         match self.store(&bytes) {
             Ok(file) => Ok(self.push(file.opened)),
             Err(why) if state.held.is_some() || home.integrity.hold(self.written.length) => {
@@ -418,7 +418,7 @@ impl StoredSegment {
     fn accept(&self, bytes: &[u8]) -> Option<Buffer> {
         let bytes = Buffer::from_slice_ref(bytes);
         let opened = self.open_bytes(bytes.clone().into(), None).ok()?;
-        (opened.verify(&self.path).is_ok() && opened.is_usable()).then_some(bytes)
+        (opened.verify(&self.path).is_ok() && opened.is_usable(&self.path)).then_some(bytes)
     }
 
     /// Writes the file atomically and durably, and reads it back.

@@ -19,7 +19,7 @@ const ROWS: usize = 50_000;
 const MIDDLE: usize = ROWS / 2;
 
 /// Taken by the tests that empty the cache of the process, or depend on its contents.
-static CACHE: Mutex<()> = Mutex::new(());
+pub static CACHE: Mutex<()> = Mutex::new(());
 
 /// A table `t` of one segment with plain doubles.
 fn create(folder: &Path, integrity: Integrity) -> (Arc<Database>, ArrayRef) {
@@ -110,6 +110,42 @@ fn a_change_fails_a_scan_after_its_page_state_was_evicted() {
         overwrite(segment.path(), MIDDLE);
         assert!(reads.finish().is_err());
     }
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn a_file_is_unmapped_after_the_last_array_that_refers_to_it() {
+    let (_cache, folder) = (CACHE.lock(), tempfile::tempdir().unwrap());
+    let (database, values) = create(folder.path(), Integrity::default());
+    let table = database.table("t").unwrap();
+    let segment = table.segments().next().unwrap();
+    let stays_mapped = || {
+        empty_the_cache();
+        fs::read_to_string("/proc/self/maps").unwrap().contains(segment.path().to_str().unwrap())
+    };
+    for _ in 0..2 {
+        let read = segment.values(0, 0, ROWS, None).unwrap();
+        assert!(stays_mapped() && read == Arc::clone(&values));
+        drop(read);
+        assert!(!stays_mapped());
+    }
+}
+
+#[test]
+fn a_repair_does_not_hide_a_change_of_an_evicted_file_from_a_scan() {
+    let _cache = CACHE.lock();
+    let (folder, replica) = (tempfile::tempdir().unwrap(), Arc::new(Replica::default()));
+    let (database, values) = create(folder.path(), Integrity::with_source(replica.clone()));
+    let (table, reads) = (database.table("t").unwrap(), Reads::default());
+    let segment = table.segments().next().unwrap();
+    replica.0.get_or_init(|| fs::read(segment.path()).unwrap());
+    reads.add_scan(&table);
+    segment.value(0, MIDDLE).unwrap();
+    overwrite(segment.path(), MIDDLE);
+    empty_the_cache();
+    assert_eq!(&segment.values(0, 0, ROWS, None).unwrap(), &values);
+    (0..2).for_each(|_| empty_the_cache());
+    assert!(reads.finish().unwrap_err().is_retryable());
 }
 
 #[test]

@@ -9,6 +9,7 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use stoa_columnstore::{Database, Error, Options, Reads, Table, TableDef, in_memory};
 
+use crate::pages::CACHE;
 use crate::tables::{column, fill, options, read_sorted, wide_rows, wide_table};
 
 const ROWS: usize = 8000;
@@ -29,7 +30,7 @@ fn doubles(database: &Arc<Database>) -> Arc<Table> {
 
 #[test]
 fn a_read_error_is_an_error_of_that_column_and_not_the_end() {
-    let folder = tempfile::tempdir().unwrap();
+    let (_cache, folder) = (CACHE.lock(), tempfile::tempdir().unwrap());
     let database = Database::open(folder.path(), Options { default_partitions: 1, ..options(1 << 20) }).unwrap();
     fill(&database, "other", 2000);
     let table = doubles(&database);

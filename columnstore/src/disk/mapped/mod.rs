@@ -18,7 +18,7 @@ use std::ops::Range;
 use std::path::Path;
 use std::ptr::NonNull;
 use std::sync::atomic::{AtomicU64, Ordering, fence};
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, LazyLock};
 
 use arrow::array::{Array, ArrayData, ArrayRef, AsArray};
 use arrow::buffer::Buffer;
@@ -28,6 +28,7 @@ use memmap2::{Mmap, MmapOptions};
 use parking_lot::RwLock;
 
 use crate::Result;
+use crate::cache::evict_gradually;
 use crate::error::io_error;
 use fault::Slot;
 
@@ -58,6 +59,17 @@ static MAPS: RwLock<BTreeMap<usize, usize>> = RwLock::new(BTreeMap::new());
 /// How many maps were made.
 static MADE: AtomicU64 = AtomicU64::new(0);
 
+/// How many maps a process may have; Linux has a limit.
+static MOST: LazyLock<usize> = LazyLock::new(|| {
+    let limit = std::fs::read_to_string("/proc/sys/vm/max_map_count").ok();
+    limit.and_then(|text| text.trim().parse().ok()).unwrap_or(usize::MAX)
+});
+/// Beyond this many maps, the cache closes files.
+static WANTED: LazyLock<usize> = LazyLock::new(|| {
+    let set = std::env::var("STOA_MAPPED_FILES").ok().and_then(|text| text.parse().ok());
+    set.unwrap_or(usize::MAX).min(*MOST / 2)
+});
+
 /// Counts the pages that could not be read, in all files.
 static FAILED: AtomicU64 = AtomicU64::new(0);
 
@@ -85,6 +97,12 @@ pub(crate) fn failed() -> u64 {
 impl FileBytes {
     pub(crate) fn is_mapped(&self) -> bool {
         self.map.is_some()
+    }
+
+    /// Whether other values refer to these bytes, or the map has recorded a read error that their readers may still ask for.
+    pub(crate) fn is_in_use(&self) -> bool {
+        let has_failed = |map: &Arc<Map>| failed() > 0 && map.slot.unreadable(&(0..u64::MAX), 0).is_some();
+        self.bytes.strong_count() > 1 || self.map.as_ref().is_some_and(has_failed)
     }
 
     /// Turns read-ahead off, for a file in which a few scattered bytes are read at a time.
@@ -130,8 +148,11 @@ impl Drop for Map {
 
 /// Maps the first `length` bytes of a file.
 pub(crate) fn map(file: &File, length: usize) -> io::Result<FileBytes> {
-    static MOST: OnceLock<usize> = OnceLock::new();
-    check_maps(MAPS.read().len(), *MOST.get_or_init(most_maps))?;
+    let is_short = || MAPS.read().len() >= *WANTED;
+    if is_short() {
+        evict_gradually(*WANTED / 8, is_short);
+    }
+    check_maps(MAPS.read().len(), *MOST)?;
     // SAFETY: mapped bytes do not change: Stoa writes each once, before it is mapped, and holds the directory's lock. Where the
     // disk cannot read them again, or another program has cut the file short, `fault` puts zeros. Readers stay within bounds then
     // too: they index by what they have in memory, and by packed codes and lengths, which are smaller with bits cleared than
@@ -148,10 +169,10 @@ pub(crate) fn map(file: &File, length: usize) -> io::Result<FileBytes> {
     Ok(FileBytes { bytes, map: Some(map) })
 }
 
-/// How many maps a process may have; Linux has a limit.
-fn most_maps() -> usize {
-    let limit = std::fs::read_to_string("/proc/sys/vm/max_map_count").ok();
-    limit.and_then(|text| text.trim().parse().ok()).unwrap_or(usize::MAX)
+/// Whether so many mapped files are pinned that a reader should not pin further ones if it has a choice.
+#[must_use]
+pub fn has_excess_mappings() -> bool {
+    MAPS.read().len() > *WANTED + *WANTED / 4
 }
 
 /// Refuses a further map if the process comes near its limit: memory and threads need maps too, and without one the process ends.

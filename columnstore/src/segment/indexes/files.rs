@@ -105,7 +105,7 @@ impl<'a> IndexFiles<'a> {
         if !missing.is_empty() {
             found.extend(self.legacy_owners().into_iter().filter(exists));
         }
-        self.0.stored.indexes.known.write().extend(found.iter().map(|owner| (*owner, None)));
+        self.0.stored.indexes.known.write().extend(&found);
         found.into_iter().map(|owner| self.0.stored.index_path(owner)).collect()
     }
 

@@ -10,7 +10,7 @@
 
 mod files;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
@@ -26,7 +26,7 @@ use self::files::IndexFiles;
 use super::index_reader::IndexReader;
 use super::stored::StoredSegment;
 use super::{Segment, SegmentDisk, ticks};
-use crate::cache::{CachedMap, Group};
+use crate::cache::{CachedMap, Group, Member};
 use crate::definition::collation::comparison_key;
 use crate::definition::indexes::ordered_column;
 use crate::disk::Disk;
@@ -54,9 +54,9 @@ type Probed<T> = std::result::Result<T, Damaged>;
 /// The indexes that a segment has.
 #[derive(Default)]
 pub(super) struct Indexes {
-    /// By [`Segment::index_owner`]. `None`: the file is not opened yet.
-    known: RwLock<BTreeMap<u64, Option<Arc<SegmentIndex>>>>,
-    /// Those that have no file, because the segment is too small or the disk does not take it.
+    /// The [owners](Segment::index_owner) of those that have a file.
+    known: RwLock<BTreeSet<u64>>,
+    /// The open ones, and those that have no file because the segment is too small or the disk does not take it.
     cached: CachedMap<SegmentIndex>,
     /// The hash indexes that a sorted segment does without.
     needless: RwLock<BTreeSet<u64>>,
@@ -82,7 +82,7 @@ impl StoredSegment {
     }
 
     fn has_index(&self, owner: u64) -> bool {
-        self.indexes.known.read().contains_key(&owner)
+        self.indexes.known.read().contains(&owner)
     }
 
     fn map_index(&self, owner: u64) -> Option<SegmentIndex> {
@@ -93,19 +93,26 @@ impl StoredSegment {
         SegmentIndex::open(owner, self.index_home()?.disk.map(&self.index_path(owner)).inspect(advise).ok()?).ok()
     }
 
+    fn cache_index(&self, owner: u64, index: SegmentIndex) -> Arc<Member<SegmentIndex>> {
+        let bytes = index.heap_bytes();
+        self.indexes.cached.insert(owner, index, bytes, &Group::default())
+    }
+
     /// Runs `probe` on an index; `None` if that is missing.
     fn try_index<T>(&self, owner: u64, probe: impl Fn(&SegmentIndex) -> Probed<T>) -> Option<Probed<T>> {
-        let known = self.indexes.known.read().get(&owner).cloned();
-        if let Some(Some(mapped)) = &known {
-            return Some(probe(mapped));
-        }
         if let Some(cached) = self.indexes.cached.get(owner) {
             return Some(probe(&cached));
         }
-        known.filter(|_| may_wait())?;
-        let Some(mapped) = self.map_index(owner).map(Arc::new) else { return Some(Err(Damaged)) };
-        self.indexes.known.write().entry(owner).and_modify(|known| *known = Some(Arc::clone(&mapped)));
-        Some(probe(&mapped))
+        if !self.has_index(owner) || !may_wait() {
+            return None;
+        }
+        let Some(mapped) = self.map_index(owner) else { return Some(Err(Damaged)) };
+        let pinned = self.cache_index(owner, mapped);
+        if !self.has_index(owner) {
+            // It was removed meanwhile.
+            self.indexes.cached.remove(owner);
+        }
+        Some(probe(&pinned))
     }
 
     /// The same; also `None` if the index turns out to be damaged, and is discarded.
@@ -135,15 +142,17 @@ impl StoredSegment {
             .and_then(|file| file.append(bytes))
             .inspect_err(|_| drop(disk.remove(&path)))
             .map_err(io_error(&path))?;
-        self.indexes.known.write().insert(owner, None);
+        self.indexes.known.write().insert(owner);
+        self.indexes.cached.remove(owner);
         Ok(())
     }
 
     pub(super) fn remove_indexes(&self, is_removed: impl Fn(u64) -> bool) {
         let _writing = self.indexes.writing.lock();
-        let removed: Vec<u64> = self.indexes.known.read().keys().copied().filter(|owner| is_removed(*owner)).collect();
+        let removed: Vec<u64> = self.indexes.known.read().iter().copied().filter(|owner| is_removed(*owner)).collect();
         for owner in removed {
             self.indexes.known.write().remove(&owner);
+            self.indexes.cached.remove(owner);
             if let Some(home) = self.index_home() {
                 // Otherwise it is removed when the directory is next opened.
                 let _ = home.disk.remove(&self.index_path(owner));
@@ -270,12 +279,9 @@ impl Segment {
         let invalid = |Damaged| corrupt(self.path(), "an index was damaged in memory");
         let bytes = self.build_index(kind, columns, || ())?;
         let mapped = stored.write_index(owner, &bytes).ok().and_then(|()| stored.map_index(owner));
-        let (size, built) = (bytes.len(), SegmentIndex::open(owner, bytes).map_err(invalid)?);
+        let built = SegmentIndex::open(owner, bytes).map_err(invalid)?;
         let found = probe(&built).map_err(invalid)?;
-        match mapped.filter(|mapped| mapped.verify().is_ok()) {
-            Some(mapped) => _ = stored.indexes.known.write().insert(owner, Some(Arc::new(mapped))),
-            None => _ = stored.indexes.cached.insert(owner, built, size, &Group::default()),
-        }
+        stored.cache_index(owner, mapped.filter(|mapped| mapped.verify().is_ok()).unwrap_or(built));
         Ok(found)
     }
 

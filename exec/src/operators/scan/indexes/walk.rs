@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use roaring::RoaringBitmap;
 use stoa_columnstore::Segment;
-use stoa_columnstore::internal::ColumnCache;
+use stoa_columnstore::internal::{ColumnCache, has_excess_mappings};
 use stoa_plan::Scan;
 
 use super::first_rows::{FirstRows, IndexOrder};
@@ -119,7 +119,7 @@ impl Walk<'_> {
         for (at, source) in segments.iter().enumerate() {
             let segment = &*source.scanned.segment;
             self.cancel.check().ok()?;
-            if at >= FEW_SEGMENTS && !segment.is_in_memory() && ColumnCache::excess() > 0 {
+            if at >= FEW_SEGMENTS && !segment.is_in_memory() && (ColumnCache::excess() > 0 || has_excess_mappings()) {
                 return None;
             }
             if segment.is_in_memory() || may_match(predicates, segment).ok()? {
