@@ -60,8 +60,7 @@ fn overview(engine: &Engine) -> Result<()> {
         for number in 0..table.partitions.len() {
             segments.extend(table.scanned(number)?.into_iter().map(|scanned| scanned.segment));
         }
-        let statistics = table.statistics();
-        for (i, (column, statistics)) in table.def.columns.iter().zip(&statistics.columns).enumerate() {
+        for (i, (column, statistics)) in table.def.columns.iter().zip(table.estimates()).enumerate() {
             let mut sum = Sum::default();
             for segment in &segments {
                 sum.add(segment, i)?;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use stoa_columnstore::{ColumnStatistics, Sketch, Snapshot, Table, TableDef};
+use stoa_columnstore::{Snapshot, Table, TableDef};
 use stoa_plan::Query;
 use stoa_plan::codec::TableSummary;
 use stoa_rpc::{Failure, FailureKind, Result};
@@ -120,8 +120,7 @@ impl Tables {
         let summary = |name: String| {
             let table = self.table(&name).ok()?;
             let statistics = stoa_exec::table_statistics(&table);
-            let coarse = |column: &ColumnStatistics| column.sketch.as_ref().map(Sketch::coarse).unwrap_or_default().0;
-            let sketches = table.statistics().columns.iter().map(coarse).collect();
+            let sketches = table.coarse_sketches().iter().map(|sketch| sketch.0.clone()).collect();
             Some(TableSummary { name, bytes: table.bytes_on_disk(), statistics, sketches })
         };
         names.into_iter().filter_map(summary).collect()

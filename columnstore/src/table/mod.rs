@@ -30,7 +30,7 @@ use crate::{Error, Result};
 use address::RowLocation;
 use footprint::Footprint;
 use memory::{MemoryRows, Run};
-use statistics::{LazyColumns, SegmentStatistics, TableStatistics, table_statistics};
+use statistics::{LazyColumns, LazyStatistics, SegmentStatistics, TableStatistics, table_statistics};
 
 /// Rows of a transaction that is not committed have numbers from here on.
 pub(crate) const OWN_ROWS: u64 = 1 << 48;
@@ -45,7 +45,7 @@ pub struct Table {
     pub partitions: Vec<Arc<Partition>>,
     /// The ordinal in its database of each partition, where that is not its place here.
     ordinals: Option<Vec<u32>>,
-    statistics: OnceLock<TableStatistics>,
+    statistics: LazyStatistics,
     column_statistics: OnceLock<LazyColumns>,
     /// Shared by all snapshots with this definition.
     rules: Arc<OnceLock<Vec<ColumnRules>>>,
@@ -324,10 +324,11 @@ impl Table {
         distinct_files(self.segments()).map(|part| part.fingerprint().length).sum()
     }
 
-    /// Statistics for the optimizer, put together from the segments' footers on first use.
+    /// Statistics for the optimizer, put together from the segments' footers on first use. They stay in memory for the life of the
+    /// snapshot.
     #[must_use]
     pub fn statistics(&self) -> &TableStatistics {
-        self.statistics.get_or_init(|| table_statistics(self))
+        self.statistics.with_sketches.get_or_init(|| table_statistics(self))
     }
 }
 

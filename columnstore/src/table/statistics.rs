@@ -1,6 +1,7 @@
 //! Table statistics for the optimizer, merged from the footers of segments. Scans use [bounds](super::bounds) instead.
 //!
-//! Each column is merged on first use. The part that comes from a partition's segments is kept until these change.
+//! A snapshot keeps the merged figures, which are small. The part that comes from a partition's segments has a sketch of up to 4 KiB per
+//! column, and is in the column cache until these segments change.
 
 use std::cmp::Ordering;
 use std::sync::{Arc, OnceLock, Weak};
@@ -9,8 +10,9 @@ use parking_lot::Mutex;
 
 use super::bounds::ColumnBounds;
 use super::{Stored, Table};
+use crate::cache::{CachedMap, Evictable, Group};
 use crate::index::frequent::Frequent;
-use crate::index::sketch::Sketch;
+use crate::index::sketch::{CoarseSketch, Sketch};
 use crate::segment::Segment;
 use crate::values::native::float_order;
 use crate::values::types::{Domain, domain};
@@ -60,6 +62,14 @@ pub(crate) fn compare(a: &Datum, b: &Datum) -> Ordering {
     }
 }
 
+/// What has been computed for all columns of a snapshot.
+#[derive(Default)]
+pub(super) struct LazyStatistics {
+    pub(super) with_sketches: OnceLock<TableStatistics>,
+    estimates: OnceLock<Box<[ColumnStatistics]>>,
+    coarse_sketches: OnceLock<Box<[CoarseSketch]>>,
+}
+
 /// By ordinal.
 pub(super) type LazyColumns = Box<[LazyColumn]>;
 
@@ -77,17 +87,34 @@ pub(crate) struct SegmentStatistics(Mutex<Arc<MergedSegments>>);
 #[derive(Default)]
 struct MergedSegments {
     segments: Vec<Weak<Segment>>,
-    columns: Vec<OnceLock<Merged>>,
+    /// By ordinal.
+    columns: CachedMap<Merged>,
 }
 
 impl SegmentStatistics {
-    fn of(&self, stored: &[Stored], columns: usize) -> Arc<MergedSegments> {
+    fn of(&self, stored: &[Stored]) -> Arc<MergedSegments> {
         let (mut cached, segments) = (self.0.lock(), || stored.iter().map(|stored| &stored.segment));
-        if cached.columns.len() != columns || !cached.segments.iter().map(Weak::as_ptr).eq(segments().map(Arc::as_ptr)) {
-            let columns = (0..columns).map(|_| OnceLock::new()).collect();
+        if !cached.segments.iter().map(Weak::as_ptr).eq(segments().map(Arc::as_ptr)) {
+            let columns = CachedMap::default();
             *cached = Arc::new(MergedSegments { segments: segments().map(Arc::downgrade).collect(), columns });
         }
         Arc::clone(&cached)
+    }
+
+    fn add_to(&self, all: &mut Merged, stored: &[Stored], ordinal: usize) -> Result<()> {
+        let cached = self.of(stored);
+        if let Some(known) = cached.columns.get(ordinal as u64) {
+            all.add(&known);
+        } else if !stored.is_empty() {
+            let mut merged = Merged::default();
+            for Stored { segment, .. } in stored {
+                merged.add(&Merged::of(segment, ordinal)?);
+            }
+            all.add(&merged);
+            let bytes = merged.heap_bytes();
+            cached.columns.insert(ordinal as u64, merged, bytes, &Group::default());
+        }
+        Ok(())
     }
 }
 
@@ -106,7 +133,14 @@ struct Merged {
     encoded_bytes: u64,
 }
 
+impl Evictable for Merged {}
+
 impl Merged {
+    fn heap_bytes(&self) -> usize {
+        let bounds = self.min.iter().chain(&self.max).map(|bound| if let Datum::Bytes(bytes) = bound { bytes.len() } else { 0 });
+        self.sketch.heap_bytes() + bounds.sum::<usize>()
+    }
+
     fn of(segment: &Segment, ordinal: usize) -> Result<Merged> {
         let footer = segment.pin_footer(ordinal, &[])?;
         let (zone, (raw_bytes, encoded_bytes)) = (footer.zone(), segment.sizes(ordinal)?);
@@ -164,20 +198,44 @@ pub(crate) fn table_statistics(table: &Table) -> TableStatistics {
 
 impl Table {
     /// The statistics of one column, if it exists. An unreadable footer makes its bounds unknown; a scan reports the damage.
+    /// They stay in memory for the life of the snapshot.
     #[must_use]
     pub fn column_statistics(&self, ordinal: usize) -> Option<&ColumnStatistics> {
-        let merge = || match self.merge_footers(ordinal) {
+        Some(&**self.lazy_column(ordinal)?.statistics.get_or_init(|| Box::new(self.merged(ordinal))))
+    }
+
+    /// The statistics of all columns without their sketches.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn estimates(&self) -> &[ColumnStatistics] {
+        self.statistics.estimates.get_or_init(|| self.all_merged().map(|all| ColumnStatistics { sketch: None, ..all }).collect())
+    }
+
+    /// The sketches of all columns, in the form that leaves exchange.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn coarse_sketches(&self) -> &[CoarseSketch] {
+        let coarse = |column: ColumnStatistics| column.sketch.as_ref().map(Sketch::coarse).unwrap_or_default();
+        self.statistics.coarse_sketches.get_or_init(|| self.all_merged().map(coarse).collect())
+    }
+
+    fn all_merged(&self) -> impl Iterator<Item = ColumnStatistics> {
+        (0..self.def.columns.len()).map(|ordinal| self.merged(ordinal))
+    }
+
+    fn merged(&self, ordinal: usize) -> ColumnStatistics {
+        match self.merge_footers(ordinal) {
             Ok(merged) => merged.finish(self.rows(), domain(&self.def.columns[ordinal].ty)),
             Err(_) => ColumnStatistics { distinct: self.rows(), ..ColumnStatistics::default() },
-        };
-        Some(&**self.lazy_column(ordinal)?.statistics.get_or_init(|| Box::new(merge())))
+        }
     }
 
     /// Whether the statistics of any column were computed for this snapshot. Tests check that execution never does that.
     #[doc(hidden)]
     #[must_use]
     pub fn has_statistics(&self) -> bool {
-        self.column_statistics.get().is_some_and(|columns| columns.iter().any(|column| column.statistics.get().is_some()))
+        let mut columns = self.column_statistics.get().into_iter().flatten();
+        self.statistics.estimates.get().is_some() || columns.any(|column| column.statistics.get().is_some())
     }
 
     pub(super) fn lazy_column(&self, ordinal: usize) -> Option<&LazyColumn> {
@@ -187,14 +245,7 @@ impl Table {
     fn merge_footers(&self, ordinal: usize) -> Result<Merged> {
         let mut all = Merged::default();
         for part in &self.partitions {
-            let cached = part.statistics.of(&part.segments, self.def.columns.len());
-            let (slot, mut merged) = (&cached.columns[ordinal], Merged::default());
-            if slot.get().is_none() {
-                for stored in &part.segments {
-                    merged.add(&Merged::of(&stored.segment, ordinal)?);
-                }
-            }
-            all.add(slot.get_or_init(|| merged));
+            part.statistics.add_to(&mut all, &part.segments, ordinal)?;
             for (run, _) in part.live_runs() {
                 all.add(&Merged::of(run.segment(&self.def), ordinal)?);
             }

@@ -7,7 +7,7 @@ use stoa_plan::{ColumnStatistics, TableStatistics, Value};
 /// The statistics of a table.
 #[must_use]
 pub fn table_statistics(table: &Table) -> TableStatistics {
-    let columns = table.statistics().columns.iter().zip(&table.def.columns);
+    let columns = table.estimates().iter().zip(&table.def.columns);
     TableStatistics {
         rows: table.rows(),
         columns: columns.map(|(found, def)| column_statistics(found, &def.ty)).collect(),
