@@ -39,7 +39,7 @@ impl HeapColumn {
             collated: None,
             zone,
             distinct: sketch.estimate(),
-            sketch: FooterSketch::Built(sketch),
+            sketch: FooterSketch::Encoded(sketch.to_bytes()),
             frequent,
             raw_bytes: raw_bytes * rows as u64,
             children: Vec::new(),

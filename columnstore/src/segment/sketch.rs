@@ -12,6 +12,8 @@ use crate::index::sketch::Sketch;
 #[derive(Clone, Debug)]
 pub(crate) enum FooterSketch {
     Built(Sketch),
+    /// As it would be stored, which takes a few bytes for a constant.
+    Encoded(Vec<u8>),
     /// Bytes of the mapped footer. The checksum detects changes since the footer was verified.
     Stored {
         place: Range<usize>,
@@ -36,6 +38,7 @@ impl FooterSketch {
     pub(super) fn read(&self, file: impl FnOnce() -> Option<Arc<SegmentFile>>) -> Option<Sketch> {
         match self {
             FooterSketch::Built(sketch) => Some(sketch.clone()),
+            FooterSketch::Encoded(bytes) => Sketch::from_bytes(bytes),
             FooterSketch::Stored { place, checksum: expected, decoded } => {
                 let decode = || {
                     let bytes =
