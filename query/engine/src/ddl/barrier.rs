@@ -18,7 +18,7 @@ use crate::lock_wait::lock_timeout;
 use crate::sessions::report::Lock;
 use crate::table_locks::{BARRIER_LIFETIME, SessionId, random};
 use crate::transaction::lock_tables::scope_in;
-use crate::{Result, Store, wait};
+use crate::{Error, Result, Store, wait};
 
 const MIN_WINDOW: Duration = Duration::from_millis(100);
 /// Or `ddl_wait_timeout`, if that is longer.
@@ -66,9 +66,8 @@ impl<'s> Barrier<'s> {
         }
         let lock = |scope| Lock::of_table(&stoa_admin::TableLock { scope, exclusive: false });
         let (cx, locks) = (self.cx, self.request.tables.clone().into_iter().map(lock));
-        cx.waiter().for_locks(locks, || self.drain(impact)).inspect_err(|_| self.lift())?;
+        cx.waiter().for_locks(locks, || self.drain(impact)).and_then(|()| self.renew()).inspect_err(|_| self.lift())?;
         tracing::debug!(tables = ?self.request.tables, "raised a DDL barrier");
-        self.renew();
         Ok(())
     }
 
@@ -97,7 +96,7 @@ impl<'s> Barrier<'s> {
     }
 
     /// Keeps it raised during a long last round. A transaction that began meanwhile would see the old table, and fail.
-    fn renew(&mut self) {
+    fn renew(&mut self) -> Result<()> {
         let (store, owner, request, mut silent) =
             (self.cx.store.clone(), self.cx.activity.key(), self.request.clone(), self.silent.clone());
         let (running, ended) = mpsc::channel();
@@ -106,10 +105,10 @@ impl<'s> Barrier<'s> {
                 send(&*store, owner, &request, &mut silent);
             }
         };
-        match std::thread::Builder::new().name("stoa-barrier".to_owned()).spawn(repeat) {
-            Ok(thread) => self.renewal = Some((running, thread)),
-            Err(error) => tracing::warn!(%error, "cannot renew a DDL barrier"),
-        }
+        let spawned = std::thread::Builder::new().name("stoa-barrier".to_owned()).spawn(repeat);
+        let thread = spawned.map_err(|error| Error::retryable(format!("cannot start a thread for a schema change ({error})")))?;
+        self.renewal = Some((running, thread));
+        Ok(())
     }
 
     pub fn lift(&mut self) {
