@@ -173,6 +173,16 @@ impl Operator {
         })
     }
 
+    /// Visits the staged rows of a single step, in order.
+    ///
+    /// # Errors
+    /// Those of `visit`; if a temporary file cannot be read, or the statement has ended.
+    pub fn each_batch(&self, mut visit: impl FnMut(RecordBatch) -> crate::Result<()>) -> crate::Result<()> {
+        self.with_staged(|staged| {
+            staged.rows.values().flat_map(|spool| spool.batches(&self.ctx)).try_for_each(|rows| visit(rows?))
+        })
+    }
+
     pub(super) fn stage_deleted(&self, rows: &RowSet) -> crate::Result<()> {
         self.with_staged(|staged| self.union(&mut staged.deleted, rows))
     }

@@ -2,7 +2,6 @@
 //!
 //! A batch has all columns of the table, in any types. One of the Arrow type Null has no values, and gets its computed default.
 
-mod carried;
 #[cfg(test)]
 mod tests;
 
@@ -11,7 +10,7 @@ use std::cell::RefCell;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch, new_null_array};
-use stoa_columnstore::internal::carries_over;
+use stoa_columnstore::internal::{carried_columns, carries_over};
 use stoa_columnstore::{Computed, RowNames, TableDef};
 use stoa_error::Cause;
 use stoa_exec::write::internal::{Operator, Piece, Reports};
@@ -20,7 +19,6 @@ use stoa_plan::write::DistributedWrite;
 use stoa_sql::OnDuplicate;
 use stoa_sql::internal::CastRules;
 
-use self::carried::Carried;
 use super::Writes;
 use super::compile::compile_stream;
 use super::host::SessionHost;
@@ -106,17 +104,27 @@ impl WriteStream {
     /// Returns the number of inserted and replaced rows.
     pub fn apply(&mut self, transaction: &mut dyn Transaction) -> Result<u64> {
         self.admission.note_activity(true);
+        if let Some(later) = transaction.table(&self.def.name).filter(|seen| carries_over(seen, &self.def)) {
+            self.carry_over(later)?;
+        }
         let WriteStream { writes, def, ctx, staged, origins, .. } = self;
-        let later = transaction.table(&def.name).filter(|seen| carries_over(seen, def));
-        check_same(transaction, later.as_ref().unwrap_or(def))?;
+        check_same(transaction, def)?;
         let Some(operator) = staged else { return Ok(0) };
         let host = SessionHost { writes, def, values: &[], ctx };
-        let mut target = Located(Target { transaction, def: later.as_ref().unwrap_or(def) }, origins);
-        let counts = match later {
-            Some(_) => operator.apply(&mut Carried { target, earlier: def }, &host, &mut |_, _| Ok(())),
-            None => operator.apply(&mut target, &host, &mut |_, _| Ok(())),
-        }?;
+        let counts = operator.apply(&mut Located(Target { transaction, def }, origins), &host, &mut |_, _| Ok(()))?;
         Ok(counts.inserted + counts.updated)
+    }
+
+    /// Converts the staged rows for a table that was altered while they arrived.
+    fn carry_over(&mut self, later: Arc<TableDef>) -> Result<()> {
+        if let Some(earlier) = &self.staged {
+            let plan = compile_stream(self.writes.queries(), later.clone(), &[], self.on_duplicate)?;
+            let converted = Operator::new(plan.program.clone(), Reports::default(), self.ctx.clone());
+            earlier.each_batch(|rows| converted.stage(0, 0, &carried_columns(rows.columns(), &self.def, &later)?))?;
+            self.staged = Some(converted);
+        }
+        (self.def, self.plans) = (later, vec![]);
+        Ok(())
     }
 
     fn plan_for(&mut self, batch: &RecordBatch) -> Result<Arc<WritePlan>> {

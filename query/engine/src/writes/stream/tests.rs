@@ -74,6 +74,23 @@ fn rows_get_casts_defaults_and_generated_columns_at_every_destination() {
 }
 
 #[test]
+fn staged_rows_are_converted_for_an_altered_table() {
+    for (on_duplicate, first) in [(OnDuplicate::Replace, "1:b:7:2"), (OnDuplicate::Skip, "1:a:7:2")] {
+        let (_folder, session) = open();
+        text(&session, "INSERT INTO t (id, s) VALUES (1, 'a')");
+        let mut rows = staged(&session, on_duplicate);
+        rows.push(&batch(&[(Some("b"), "1"), (Some("c"), "2")])).unwrap();
+        for change in ["ADD x INT DEFAULT 5 FIRST", "MODIFY n BIGINT AFTER x"] {
+            text(&session, &format!("ALTER TABLE t {change}"));
+            rows.apply(&mut *session.store().begin().unwrap()).unwrap();
+        }
+        Box::new(rows).finish().unwrap();
+        assert_eq!(contents(&session), format!("{first} 2:c:7:4"));
+        assert_eq!(text(&session, "SELECT concat(sum(x)) FROM t"), "10");
+    }
+}
+
+#[test]
 fn errors_name_the_position_in_the_source() {
     let (_folder, session) = open();
     let error = |second: (Option<&str>, &str)| {
