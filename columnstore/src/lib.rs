@@ -56,7 +56,7 @@ pub mod internal {
     pub use crate::database::staging::{discard_received, uses_file};
     pub use crate::database::{Replaced, is_aborted};
     pub use crate::definition::alter::widen_column;
-    pub use crate::definition::carry_over::{carried_columns, carries_over, keeps_locks};
+    pub use crate::definition::carry_over::{carried_columns, carries_over, keeps_locks, lasting_identity};
     pub use crate::definition::codec::{decode_proposed, encode_proposed};
     pub use crate::definition::conform::ColumnRules;
     pub use crate::definition::global_keys::{GlobalKey, KeyOwners, global_keys, has_global_keys};

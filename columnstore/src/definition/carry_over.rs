@@ -2,6 +2,8 @@
 //! was committed before.
 
 use arrow::array::ArrayRef;
+use stoa_kernels::hash::{combine, shard_hash_bytes};
+use stoa_schema::names::TableName;
 
 use super::TableDef;
 use super::schema_change::TableState;
@@ -17,7 +19,8 @@ pub fn carries_over(later: &TableDef, earlier: &TableDef) -> bool {
         kept.all(|(at, now)| later.layout.can_read(&earlier.columns[at].ty, &now.ty))
     };
     later.revision() > earlier.revision()
-        && (&later.name, later.identity(), later.state()) == (&earlier.name, earlier.identity(), TableState::Live)
+        && (&later.name, later.state()) == (&earlier.name, TableState::Live)
+        && [earlier.identity(), lasting_identity(earlier)].contains(&later.identity())
         && !later.is_temporary()
         // A new revision also keeps earlier transactions from committing without a leaf that has joined.
         && !later.reference
@@ -27,6 +30,16 @@ pub fn carries_over(later: &TableDef, earlier: &TableDef) -> bool {
         && later.identity_key() == earlier.identity_key()
         && later.accepts_rows_of(earlier)
         && keeps_types()
+}
+
+/// The identity of a table after its next ALTER TABLE. Whoever has an earlier definition can compute it, and so can tell the altered table
+/// from another one that has taken its name.
+#[must_use]
+pub fn lasting_identity(def: &TableDef) -> u64 {
+    match def.identity() {
+        0 => combine(shard_hash_bytes(TableName::decode(&def.name).folded().as_bytes()), def.revision()).max(1),
+        identity => identity,
+    }
 }
 
 /// Whether row locks still protect their rows after a change that [`carries_over`]. A row without a key is locked by all its values.

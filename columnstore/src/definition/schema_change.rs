@@ -113,7 +113,7 @@ impl TableDef {
         self
     }
 
-    /// Identifies the table across renames; 0 until it is first staged or locked.
+    /// Identifies the table across renames; 0 until it is first staged, locked or altered.
     #[must_use]
     pub fn identity(&self) -> u64 {
         self.layout.identity

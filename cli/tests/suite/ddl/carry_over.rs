@@ -97,3 +97,25 @@ fn loads_convert_their_rows() {
         }
     });
 }
+
+#[test]
+fn a_load_does_not_reach_another_table_of_the_same_name() {
+    const COLUMNS: &str = "(id INT PRIMARY KEY, g INT AS (id * 2))";
+    embedded_and_on_leaves(|session| {
+        for change in [
+            format!("DROP TABLE t; CREATE TABLE t {COLUMNS}"),
+            format!("DROP TABLE t; CREATE TABLE t {COLUMNS}; ALTER TABLE t ADD x INT"),
+            format!("CREATE TABLE u {COLUMNS}; DROP TABLE t; ALTER TABLE u RENAME TO t"),
+        ] {
+            let open = Session::new(session.store());
+            ok(session, "CREATE TABLE t (id INT PRIMARY KEY, n INT); SET ddl_wait_timeout = 0");
+            ok(&open, "BEGIN ISOLATION LEVEL READ COMMITTED");
+            let mut load = open.load("t").unwrap();
+            load.push(&open.query("SELECT 1, 5", &Default::default()).unwrap().batches[0]).unwrap();
+            ok(session, &change);
+            assert!(load.finish().is_err(), "{change}");
+            ok(&open, "ROLLBACK");
+            ok(session, "DROP TABLE t");
+        }
+    });
+}

@@ -1,5 +1,6 @@
 //! Validates or rewrites the existing rows for a draft, and adds its changes to the schema transaction.
 
+use stoa_columnstore::internal::lasting_identity;
 use stoa_columnstore::{Computed, TableState};
 use stoa_sql::CreateSequence;
 
@@ -69,7 +70,7 @@ fn finish(transaction: &mut SchemaTransaction<'_>, scan: &Scan<'_>, mut draft: D
         let staged = transaction.stage_table(&draft.def, Some(scan.table))?;
         rounds::run_locked(scan, &Rebuild::plan(scan, &draft, &staged)?)?;
     } else {
-        transaction.alter(scan.table, draft.def.keeping_revision_of(scan.table));
+        transaction.alter(scan.table, draft.def.keeping_revision_of(scan.table).identified(lasting_identity(scan.table)));
     }
     Ok(())
 }

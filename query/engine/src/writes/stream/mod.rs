@@ -104,7 +104,9 @@ impl WriteStream {
     /// Returns the number of inserted and replaced rows.
     pub fn apply(&mut self, transaction: &mut dyn Transaction) -> Result<u64> {
         self.admission.note_activity(true);
-        if let Some(later) = transaction.table(&self.def.name).filter(|seen| carries_over(seen, &self.def)) {
+        // A table without an identity has not been altered, so another revision means another table.
+        let is_later = |seen: &Arc<TableDef>| seen.identity() != 0 && carries_over(seen, &self.def);
+        if let Some(later) = transaction.table(&self.def.name).filter(is_later) {
             self.carry_over(later)?;
         }
         let WriteStream { writes, def, ctx, staged, origins, .. } = self;
