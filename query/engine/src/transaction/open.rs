@@ -178,7 +178,7 @@ impl Transactions {
 /// Within this time replicas take over from a leaf that was lost.
 const FAILOVER: Duration = Duration::from_secs(5);
 
-/// The attempts of a statement while a definition that carries over reaches all nodes. They take about 0.3 seconds.
+/// The attempts of a statement while a new definition reaches all nodes. They take about 0.3 seconds.
 const MAX_REPLANS: u32 = 12;
 
 const NODE: &str = "a node failed or a partition moved";
@@ -260,11 +260,13 @@ impl Going {
         Ok(())
     }
 
-    /// Whether a statement that found a table altered may succeed with a new plan, since the transaction was carried over.
-    fn may_replan(&mut self, store: &dyn Store) -> bool {
+    /// Whether a statement that found a table altered may succeed with a new plan: the transaction was carried over, or the statement
+    /// takes a snapshot of its own.
+    fn may_replan(&mut self, store: &dyn Store, purpose: Purpose) -> bool {
         store.deployment().catch_up(0);
         self.replans += 1;
-        self.transaction.follow_definitions() && self.replans <= MAX_REPLANS
+        let sees_latest = self.setup.locks_writes && (purpose == Purpose::Write || !self.setup.keeps_read_view);
+        (self.transaction.follow_definitions() || sees_latest) && self.replans <= MAX_REPLANS
     }
 
     fn pin_snapshot(&self) -> Result<()> {
@@ -442,7 +444,7 @@ impl Open {
             going.admission.note_activity(false);
             match done {
                 Err(error) if error.is_altered() => {
-                    if going.used && going.may_replan(store) {
+                    if going.used && going.may_replan(store, purpose) {
                         return Err(error);
                     }
                     if going.used {
