@@ -14,6 +14,7 @@ use arrow::array::ArrayRef;
 use parking_lot::{Mutex, MutexGuard};
 use roaring::RoaringBitmap;
 use stoa_error::Cause;
+use stoa_kernels::hash::{combine, shard_hash};
 use stoa_scheduler::internal::Parker;
 
 use super::Database;
@@ -29,7 +30,7 @@ use crate::table::Table;
 use crate::table::by_address::{batches, visit_rows};
 use crate::table::footprint::key_hashes;
 use crate::table::keys::read_rows;
-use crate::values::sharding::shard_hashes;
+use crate::values::sharding::{NULL_HASH, shard_hashes};
 use crate::{Error, Reads, Result};
 
 /// The owner of commits that belong to no transaction.
@@ -203,8 +204,8 @@ impl Locks {
     pub(super) fn note_definition(&self, table: &Table) {
         let is_first = self.table().owner(self.owner).used_in(table.id) == 0;
         let mut definitions = self.definitions.lock();
-        // The locks that it holds stay those of the earlier definition.
-        if is_first || !definitions.contains_key(&table.id) {
+        // Locks that a change has invalidated stay those of the earlier definition.
+        if is_first || definitions.get(&table.id).is_none_or(|earlier| protects(&table.def, earlier)) {
             definitions.insert(table.id, Arc::clone(&table.def));
         }
     }
@@ -212,8 +213,7 @@ impl Locks {
     /// DDL can change the ID of a table and the hashes of its rows, so that earlier locks no longer protect them.
     pub(super) fn check_definitions(&self, catalog: &Catalog) -> Result<()> {
         for (id, def) in &*self.definitions.lock() {
-            let protects = |now: &TableDef| now.is_compatible_with(def) || carries_over(now, def) && keeps_locks(now, def);
-            let is_altered = catalog.table_of(*id).is_none_or(|now| !protects(&now.def));
+            let is_altered = catalog.table_of(*id).is_none_or(|now| !protects(&now.def, def));
             if is_altered && self.table().owner(self.owner).used_in(*id) > 0 {
                 return Err(Error::Altered(def.name.clone()));
             }
@@ -298,6 +298,11 @@ impl Database {
     }
 }
 
+/// Whether the locks that were taken under an earlier definition of a table still protect their rows.
+fn protects(now: &TableDef, earlier: &TableDef) -> bool {
+    now.is_compatible_with(earlier) || carries_over(now, earlier) && keeps_locks(now, earlier)
+}
+
 /// Whether a segment has a live row with one of these keys, which ascend.
 fn has_any_key(table: &Table, (segment, deleted): (&Segment, &RoaringBitmap), targets: &[Target]) -> Result<bool> {
     for (number, key) in (0..).zip(&table.def.unique_keys) {
@@ -340,10 +345,25 @@ pub(super) fn row_locks(table: &Arc<Table>, addresses: &[u64]) -> Result<Vec<(u6
         let of_keys = key_locks(table, |column| Arc::clone(&values[columns.partition_point(|read| *read < column)]));
         locks.extend(of_keys.into_iter().map(|(row, lock)| (rows[row], lock)));
         if !is_keyed {
-            locks.extend(rows.iter().zip(shard_hashes(&values)).map(|(address, hash)| (*address, (table.id, Target::Row(hash)))));
+            let hashes = row_hashes(def, &values)?;
+            locks.extend(rows.iter().zip(hashes).map(|(address, hash)| (*address, (table.id, Target::Row(hash)))));
         }
         Ok(())
     })?;
     reads.check()?;
     Ok(locks)
+}
+
+/// Hashes all columns of rows. Their order and their initial values do not count, so adding or moving a column keeps every hash.
+fn row_hashes(def: &TableDef, columns: &[ArrayRef]) -> Result<Vec<u64>> {
+    let mut sums = vec![0u64; columns.first().map_or(0, |column| column.len())];
+    for (ordinal, (number, column)) in def.column_numbers().into_iter().zip(columns).enumerate() {
+        let has_initial = def.layout.columns.get(ordinal).is_some_and(|stored| stored.initial.is_some());
+        let initial = if has_initial { shard_hashes(&[def.initial_value(ordinal)?])[0] } else { NULL_HASH };
+        let hashes = shard_hashes(std::slice::from_ref(column));
+        for (sum, hash) in sums.iter_mut().zip(hashes).filter(|(_, hash)| *hash != initial) {
+            *sum = sum.wrapping_add(combine(shard_hash(number.into()), hash));
+        }
+    }
+    Ok(sums)
 }

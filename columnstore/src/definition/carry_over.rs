@@ -42,10 +42,12 @@ pub fn lasting_identity(def: &TableDef) -> u64 {
     }
 }
 
-/// Whether row locks still protect their rows after a change that [`carries_over`]. A row without a key is locked by all its values.
+/// Whether row locks still protect their rows after a change that [`carries_over`]. A row without a key is locked by all its values
+/// other than the initial ones, so only a dropped column changes its lock.
 #[must_use]
 pub fn keeps_locks(later: &TableDef, earlier: &TableDef) -> bool {
-    later.identity_key().is_some() || later.column_numbers() == earlier.column_numbers()
+    let kept = later.column_numbers();
+    later.identity_key().is_some() || earlier.column_numbers().iter().all(|number| kept.contains(number))
 }
 
 /// Converts all columns of rows between two definitions of a table. Columns are not narrowed.

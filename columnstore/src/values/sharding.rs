@@ -16,7 +16,7 @@ use super::nested::{Parts, Shape};
 use crate::Datum;
 
 /// What a NULL hashes to.
-const NULL_HASH: u64 = 0x5851_F42D_4C95_7F2D;
+pub(crate) const NULL_HASH: u64 = 0x5851_F42D_4C95_7F2D;
 
 /// The partition of a shard-key hash among `partitions`.
 #[must_use]
