@@ -4,21 +4,20 @@
 //! an address carries the ordinal of its partition; those of REFERENCE tables stay as they are.
 
 mod locks;
+mod part;
 mod prepare;
 mod small;
 mod staging;
 mod write;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arrow::array::RecordBatch;
 use parking_lot::Mutex;
-use stoa_columnstore::{
-    Database, Locks, MAX_PARTITIONS, RowSet, Savepoint, Table, TableWriter, address_in_partition, partition_of_address,
-};
+use stoa_columnstore::{MAX_PARTITIONS, RowSet, address_in_partition, partition_of_address};
 use stoa_exec::Reservation;
 use stoa_exec::scheduler::Workers;
 use stoa_rpc::internal::{Output, PendingLocks, PlanCall, ResultLocks, WriteRequest, read_table_rows};
@@ -29,6 +28,8 @@ use stoa_rpc::leaf::{
 };
 use stoa_rpc::{Failure, FailureKind, Result, parallel};
 
+pub(crate) use self::part::Part;
+use self::part::{State, over};
 use crate::databases::Parts;
 use crate::load::{PartitionLoad, WriterMemory};
 use crate::read_clock::ReadClock;
@@ -45,106 +46,6 @@ fn refused(error: stoa_columnstore::Error) -> Failure {
     let gone = matches!(error, stoa_columnstore::Error::NoSuchTable(_));
     let failure = Failure::from(error);
     if gone { Failure { kind: FailureKind::Altered, ..failure } } else { failure }
-}
-
-/// The transaction of one data directory.
-pub(crate) struct Part {
-    database: Arc<Database>,
-    stage: Mutex<Stage>,
-    /// Keeps the locks after the prepare or commit.
-    locks: OnceLock<Arc<Locks>>,
-}
-
-enum Stage {
-    /// It begins when it is first asked for something.
-    Waits,
-    Open(Box<State>),
-    /// It is prepared or committed.
-    Over,
-}
-
-struct State {
-    transaction: stoa_columnstore::Transaction,
-    /// Of the statement that runs.
-    savepoint: Savepoint,
-    /// Rows that it added, also those that were undone.
-    rows: usize,
-    /// So many rows become segments.
-    flush_rows: usize,
-}
-
-impl State {
-    fn begin(database: &Arc<Database>, timestamp: u64) -> Result<State> {
-        let mut transaction = database.begin_unsettled(timestamp).map_err(refused)?;
-        transaction.follow_definitions();
-        let savepoint = transaction.savepoint();
-        Ok(State { transaction, savepoint, rows: 0, flush_rows: database.options().flush_rows })
-    }
-
-    /// Commits in some way. What few rows cost is the waiting for disks and for other copies, which keeps no worker from its queries.
-    fn commit<T: Send>(
-        self,
-        workers: &Workers,
-        commit: impl FnOnce(stoa_columnstore::Transaction) -> stoa_columnstore::Result<T> + Send,
-    ) -> Result<T> {
-        let State { transaction, rows, flush_rows, .. } = self;
-        let done = if rows < flush_rows { commit(transaction) } else { workers.install(|| commit(transaction)) };
-        done.map_err(refused)
-    }
-
-    /// Refuses rows of another definition than the one that the transaction sees. Settles the table, so that no worker waits for it.
-    fn check_rows(&self, table: &str, rows: &RecordBatch) -> Result<()> {
-        self.transaction.settle(table)?;
-        let seen = self.transaction.table(table);
-        seen.map_or(Ok(()), |seen| seen.def.check_rows(rows)).map_err(refused)
-    }
-}
-
-impl Part {
-    /// `blind`: it begins later, on what there is then.
-    fn begin(database: &Arc<Database>, timestamp: u64, blind: bool) -> Result<Arc<Part>> {
-        let stage = if blind { Stage::Waits } else { Stage::Open(Box::new(State::begin(database, timestamp)?)) };
-        Ok(Arc::new(Part { database: database.clone(), stage: Mutex::new(stage), locks: OnceLock::new() }))
-    }
-
-    /// A table as the transaction sees it. Waits for the prepared transactions on it that may belong to the snapshot.
-    pub fn table(&self, name: &str) -> stoa_columnstore::Result<Option<Arc<Table>>> {
-        self.with(|State { transaction, .. }| Ok(transaction.query_table(name))).unwrap_or(Ok(None))
-    }
-
-    /// Definitions can change between two calls, so each checks the revision that it relies on.
-    fn with<T>(&self, run: impl FnOnce(&mut State) -> Result<T>) -> Result<T> {
-        let mut stage = self.stage.lock();
-        if let Stage::Waits = *stage {
-            *stage = Stage::Open(Box::new(State::begin(&self.database, 0)?));
-        }
-        let Stage::Open(state) = &mut *stage else { return Err(over()) };
-        state.transaction.follow_definitions();
-        run(state)
-    }
-
-    fn buffered_bytes(&self) -> usize {
-        if let Stage::Open(state) = &*self.stage.lock() { state.transaction.buffered_bytes() } else { 0 }
-    }
-
-    fn take(&self) -> Result<State> {
-        match std::mem::replace(&mut *self.stage.lock(), Stage::Over) {
-            Stage::Waits => State::begin(&self.database, 0),
-            Stage::Open(state) => Ok(*state),
-            Stage::Over => Err(over()),
-        }
-    }
-
-    /// Adds the rows of a load, which are durable then.
-    pub fn attach(&self, mut writer: TableWriter) -> Result<()> {
-        // What takes long comes before a blind transaction begins.
-        writer.prepare().map_err(refused)?;
-        self.with(|state| state.transaction.attach(writer).map_err(refused))
-    }
-}
-
-fn over() -> Failure {
-    Failure::new(FailureKind::Fatal, "this transaction has ended")
 }
 
 fn abandoned(number: u64) -> Failure {

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use stoa_exec::CancelToken;
 use stoa_rpc::{Result, parallel};
 
-use super::{Part, Stage, Transaction, refused};
+use super::{Transaction, refused};
 
 /// The log records of a transaction carry about so many bytes of rows from one leaf to all its replicas. Further rows become segments.
 const INLINE_BYTES: usize = 2 << 20;
@@ -16,17 +16,6 @@ const MIN_SEGMENT_BYTES: usize = 128 << 10;
 pub(super) const LARGE_BYTES: usize = INLINE_BYTES / 4;
 /// How long one call waits, which bounds the delay of a cancellation.
 const WAIT_SLICE: Duration = Duration::from_millis(250);
-
-impl Part {
-    /// Does not begin a blind transaction.
-    fn if_open<T>(&self, run: impl FnOnce(&stoa_columnstore::Transaction) -> T) -> Option<T> {
-        if let Stage::Open(state) = &*self.stage.lock() { Some(run(&state.transaction)) } else { None }
-    }
-
-    fn replicated_bytes(&self) -> usize {
-        self.if_open(stoa_columnstore::Transaction::replicated_bytes).unwrap_or(0)
-    }
-}
 
 impl Transaction {
     pub(super) fn buffered_bytes(&self) -> usize {
