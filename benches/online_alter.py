@@ -66,8 +66,8 @@ def run(server: Server, rows: int, change: str) -> Run:
             began = time.perf_counter()
             cursor.execute(f"ALTER TABLE accounts {change}")
             seconds = time.perf_counter() - began
-            # The first writes to the new table count too.
-            time.sleep(0.5)
+            # Leaves delete the old files after about a second.
+            time.sleep(2)
         finally:
             stop.set()
     commits = [commit for writer in writers for commit in writer.result()]
