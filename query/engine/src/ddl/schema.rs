@@ -257,7 +257,13 @@ impl<'s> SchemaTransaction<'s> {
         if matches!(disposal, Disposal::Recycle) {
             changes = self.recycle(changes)?;
         }
-        if changes.is_empty() { Ok(()) } else { self.store.commit_schema(changes) }
+        if changes.is_empty() {
+            return Ok(());
+        }
+        // The last reader of a replaced table deletes its files, which writers need not wait for.
+        let is_local = self.barrier.is_some() && !self.store.deployment().has_leaves();
+        let _reader = is_local.then(|| self.store.begin()).transpose()?;
+        self.store.commit_schema(changes).inspect(|()| self.lift_barrier())
     }
 
     /// Turns the deletions of permanent tables into renames to the recycle bin.
