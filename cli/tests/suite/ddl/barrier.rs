@@ -47,13 +47,13 @@ fn no_writer_fails() {
 fn statements_with_their_own_snapshot_continue_on_a_rebuilt_table() {
     embedded_and_on_leaves(|session| {
         ok(session, &format!("{TABLE}; CREATE TABLE u (id INT); SET ddl_wait_timeout = 0"));
-        let repeat = |session: &Session, begin: &str, statement: &str| {
-            ok(session, &format!("{begin}; SELECT * FROM u; {} COMMIT", statement.repeat(10)));
+        let reads = |session: &Session| {
+            ok(session, &format!("BEGIN ISOLATION LEVEL READ COMMITTED; {} COMMIT", "SELECT sum(n) FROM t;".repeat(10)));
         };
-        let reads = |session: &Session| repeat(session, "BEGIN ISOLATION LEVEL READ COMMITTED", "SELECT sum(n) FROM t;");
-        // It changes no row, so the transaction has nothing to lose.
-        let writes =
-            |session: &Session| repeat(session, "SET innodb_snapshot_isolation = OFF; BEGIN", "DELETE FROM t WHERE n < 0;");
+        // The change does not wait, so it could fail any later statement of a writer.
+        let writes = |session: &Session| {
+            ok(session, "SET innodb_snapshot_isolation = OFF; BEGIN; SELECT * FROM u; INSERT INTO t VALUES (4, 0); ROLLBACK");
+        };
         alongside(session, &["ALTER TABLE t SORT KEY (n)", "ALTER TABLE t SORT KEY (id)"].repeat(3), &[&reads, &writes]);
     });
 }
