@@ -44,6 +44,21 @@ fn no_writer_fails() {
 }
 
 #[test]
+fn statements_with_their_own_snapshot_continue_on_a_rebuilt_table() {
+    embedded_and_on_leaves(|session| {
+        ok(session, &format!("{TABLE}; CREATE TABLE u (id INT); SET ddl_wait_timeout = 0"));
+        let reads = |session: &Session| {
+            ok(session, &format!("BEGIN ISOLATION LEVEL READ COMMITTED; {} COMMIT", "SELECT sum(n) FROM t;".repeat(10)));
+        };
+        // The change does not wait, so it could fail any later statement of a writer.
+        let writes = |session: &Session| {
+            ok(session, "SET innodb_snapshot_isolation = OFF; BEGIN; SELECT * FROM u; INSERT INTO t VALUES (4, 0); ROLLBACK");
+        };
+        alongside(session, &["ALTER TABLE t SORT KEY (n)", "ALTER TABLE t SORT KEY (id)"].repeat(3), &[&reads, &writes]);
+    });
+}
+
+#[test]
 fn a_rebuild_waits_for_an_open_load() {
     embedded_and_on_leaves(|session| {
         let (loader, progress) = (Session::new(session.store()), Progress::default());
