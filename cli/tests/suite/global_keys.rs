@@ -271,10 +271,29 @@ fn the_key_tables_of_an_interrupted_create_are_deleted() {
 fn errors_name_the_owner_of_a_key_table() {
     let cluster = start("");
     let client = cluster.client();
-    run(&client, "BEGIN; INSERT INTO t VALUES (1, 'a', NULL, 0)").unwrap();
-    cluster.ok("INSERT INTO t VALUES (2, 'A', NULL, 0)");
-    let failure = client.query("COMMIT").map(drop).unwrap_err();
-    assert!(failure.message.contains("table 't'"), "{failure}");
+    for (ddl, table) in [
+        ("TRUNCATE t", "t"),
+        ("ALTER TABLE t RENAME TO \"it's u\"", "it's u"),
+        ("ALTER TABLE \"it's u\" MODIFY email TEXT COLLATE utf8mb4_general_ci, RENAME TO v", "v"),
+        ("DROP TABLE v; UNDROP TABLE v AS w", "w"),
+    ] {
+        let (insert, named) = (format!("INSERT INTO \"{table}\" VALUES"), format!("table '{table}'"));
+        cluster.ok(&format!("{ddl}; DELETE FROM \"{table}\""));
+        run(&client, &format!("BEGIN; {insert} (1, 'a', NULL, 0)")).unwrap();
+        cluster.ok(&format!("{insert} (2, 'A', NULL, 0)"));
+        let failure = client.query("COMMIT").map(drop).unwrap_err();
+        assert!(failure.message.contains(&named), "{failure}");
+        cluster.fails(&format!("{insert} (3, 'a', NULL, 0)"), &format!("{named}, row 1: duplicate key email"));
+    }
+}
+
+#[test]
+fn a_row_that_repeats_several_keys_is_reported_for_the_primary_key() {
+    let cluster = start("");
+    cluster.ok("INSERT INTO t SELECT i, 'e' || i, NULL, 0 FROM range(8) r(i)");
+    for id in 0..8 {
+        cluster.fails(&format!("INSERT INTO t VALUES ({id}, 'e0', NULL, 0)"), &format!("({id}) already exists"));
+    }
 }
 
 #[test]

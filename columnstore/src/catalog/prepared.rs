@@ -200,5 +200,5 @@ fn added_rows(table: &Table, change: &Change) -> Result<Partition> {
 }
 
 fn in_use(table: &Table) -> Error {
-    Error::Conflict(format!("rows of table '{}' are being changed", table.name()))
+    Error::Conflict(format!("rows of table '{}' are being changed", table.shown_name()))
 }

@@ -23,6 +23,7 @@ use super::lock_table::{LockId, LockTable, Target};
 use crate::catalog::Catalog;
 use crate::definition::TableDef;
 use crate::definition::carry_over::{carries_over, keeps_locks};
+use crate::definition::global_keys::shown_name;
 use crate::log::Change;
 use crate::segment::Segment;
 use crate::table::Table;
@@ -215,7 +216,7 @@ impl Locks {
             let protects = |now: &TableDef| now.is_compatible_with(def) || carries_over(now, def) && keeps_locks(now, def);
             let is_altered = catalog.table_of(*id).is_none_or(|now| !protects(&now.def));
             if is_altered && self.table().owner(self.owner).used_in(*id) > 0 {
-                return Err(Error::Altered(def.name.clone()));
+                return Err(Error::Altered(shown_name(def).into()));
             }
         }
         Ok(())
@@ -321,7 +322,7 @@ fn has_any_key(table: &Table, (segment, deleted): (&Segment, &RoaringBitmap), ta
 }
 
 fn locked(table: &Table) -> Error {
-    Error::Known(Cause::RowLocked, format!("rows of table '{}' are locked by another transaction", table.name()))
+    Error::Known(Cause::RowLocked, format!("rows of table '{}' are locked by another transaction", table.shown_name()))
 }
 
 /// The locks on the unique keys of rows, each with the position of its row. `column` returns a column by its ordinal.

@@ -15,6 +15,7 @@ use stoa_error::Cause;
 
 use super::computed::{Check, Computed};
 use super::conform::{RowNames, canonical_column};
+use super::global_keys::shown_name;
 use super::indexes::{IndexDef, Revision};
 use super::kind::TableKind;
 use super::materialized::MaterializedView;
@@ -199,7 +200,7 @@ impl TableDef {
     /// # Errors
     /// [`Error::Altered`].
     pub fn check_revision(&self, revision: u64) -> Result<()> {
-        if revision == 0 || revision == self.revision() { Ok(()) } else { Err(Error::Altered(self.name.clone())) }
+        if revision == 0 || revision == self.revision() { Ok(()) } else { Err(Error::Altered(shown_name(self).into())) }
     }
 
     /// A later definition of this table, with as many partitions.

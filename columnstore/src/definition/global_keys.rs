@@ -8,15 +8,16 @@
 //! shard_hash          the hash of the row's shard key, which gives its partition before and after a split
 //! ```
 //!
-//! A key table is named after the identity of its owner and the numbers of its columns, which no rename changes.
+//! A key table is named after the identity of its owner and the numbers of its columns, which no rename changes. Its foreign key
+//! has the current name of the owner, which errors show instead.
 
 use std::collections::HashSet;
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, RecordBatch, UInt64Array};
 use arrow::datatypes::DataType;
-use stoa_schema::names::LocalName;
-use stoa_types::declarations::{Key, KeyKind};
+use stoa_schema::names::{DroppedName, LocalName};
+use stoa_types::declarations::{ForeignKey, Key, KeyKind};
 
 use super::kind::TableKind;
 use super::{BitmapIndex, ColumnDef, TableDef, UniqueKey};
@@ -49,6 +50,12 @@ pub fn global_keys(owner: &TableDef) -> impl Iterator<Item = GlobalKey<'_>> {
 #[must_use]
 pub fn has_global_keys(def: &TableDef) -> bool {
     global_keys(def).next().is_some()
+}
+
+/// The name of a table in errors. For a key table, it is that of the owner.
+pub(crate) fn shown_name(def: &TableDef) -> &str {
+    let owner = def.declarations().foreign_keys.first().filter(|_| def.kind() == TableKind::GlobalKey);
+    owner.map_or(&def.name, |key| &key.parent)
 }
 
 /// The names of the key tables that some tables need.
@@ -98,6 +105,13 @@ impl GlobalKey<'_> {
             unique_keys: vec![UniqueKey { name: key.name.clone(), columns: ordinals }],
             ..TableDef::default()
         };
+        // Key tables then need no change when their owner is published, dropped or undropped.
+        let parent = match LocalName::decode(&owner.name) {
+            LocalName::Temporary { name, .. } | LocalName::Dropped(DroppedName { name, .. }) => name,
+            _ => &owner.name,
+        };
+        let to_owner = ForeignKey { columns: names.clone(), parent: parent.to_owned(), ..ForeignKey::default() };
+        def.declarations_mut().foreign_keys.push(to_owner);
         if let Some(declared) = owner.prefix_key(&key.columns) {
             let mut own = Key::plain(&key.name, KeyKind::Unique, names);
             own.parts.iter_mut().zip(&declared.parts).for_each(|(part, declared)| part.prefix = declared.prefix);

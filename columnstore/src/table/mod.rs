@@ -25,6 +25,7 @@ use roaring::RoaringBitmap;
 
 use crate::definition::TableDef;
 use crate::definition::conform::{ColumnRules, RowNames, columns_by_rules};
+use crate::definition::global_keys::shown_name;
 use crate::segment::Segment;
 use crate::{Error, Result};
 use address::RowLocation;
@@ -227,6 +228,11 @@ impl Table {
     #[must_use]
     pub fn name(&self) -> &str {
         &self.def.name
+    }
+
+    /// Its name in errors.
+    pub(crate) fn shown_name(&self) -> &str {
+        shown_name(&self.def)
     }
 
     /// The ordinal in its database of a partition.

@@ -7,9 +7,6 @@ use std::sync::Arc;
 use stoa_columnstore::internal::{GlobalKey, global_keys, has_global_keys};
 use stoa_columnstore::{SchemaChange, TableDef};
 use stoa_engine::{Error, Result};
-use stoa_error::internal::{ErrorDetail, Mention, Object};
-use stoa_plan::names::LocalName;
-use stoa_rpc::{Failure, FailureKind};
 
 use super::Database;
 
@@ -35,8 +32,9 @@ pub(super) fn follow(database: &Database, change: &SchemaChange) -> Result<Vec<S
     for stored in owners.flat_map(|owner| global_keys(owner)).filter_map(|key| database.tables.get(&key.table_name())) {
         match wanted.iter().position(|def| def.name == stored.name).map(|at| wanted.swap_remove(at)) {
             None => changes.push(SchemaChange::Drop(stored.table_version())),
-            Some(def) if def.columns == stored.columns && def.unique_keys == stored.unique_keys => {}
-            Some(def) => changes.push(SchemaChange::Alter { table: stored.table_version(), def }),
+            Some(def) => {
+                changes.extend(redefined(stored, def).map(|def| SchemaChange::Alter { table: stored.table_version(), def }));
+            }
         }
     }
     if wanted.is_empty() || change.redefined().is_some_and(|(_, def)| def.is_dropped()) {
@@ -45,25 +43,10 @@ pub(super) fn follow(database: &Database, change: &SchemaChange) -> Result<Vec<S
     Err(Error::Invalid(format!("table '{}': a global key can be added only by rebuilding the table", change.name())))
 }
 
-/// Whether a failure is a duplicate in a key table.
-pub(super) fn is_duplicate_entry(failure: &Failure) -> bool {
-    let detail = (failure.kind == FailureKind::DuplicateKey).then(|| ErrorDetail::parse_duplicate(&failure.message)).flatten();
-    detail.and_then(|detail| detail.place.table).is_some_and(is_key_table)
-}
-
-/// Makes a failure name the owner instead of a key table.
-pub(super) fn attributed(database: &Database, failure: Failure) -> Failure {
-    let renamed = || {
-        let Mention { name, .. } = Mention::parse(Object::Table, &failure.message).filter(|table| is_key_table(table.name))?;
-        let owner = database.tables.values().find(|owner| global_keys(owner).any(|key| key.table_name() == name))?;
-        Mention::renamed(Object::Table, &failure.message, &owner.name)
-    };
-    match renamed() {
-        Some(message) => Failure { message, ..failure },
-        None => failure,
-    }
-}
-
-fn is_key_table(name: &str) -> bool {
-    matches!(LocalName::decode(name), LocalName::GlobalKey(_))
+/// A stored key table after a change of its owner, if it is affected. It keeps its revision if only the owner's name has changed.
+fn redefined(stored: &TableDef, wanted: TableDef) -> Option<TableDef> {
+    let mut def = stored.clone();
+    def.declarations_mut().clone_from(wanted.declarations());
+    (def.columns, def.unique_keys) = (wanted.columns, wanted.unique_keys);
+    (def != *stored).then(|| def.keeping_revision_of(stored))
 }

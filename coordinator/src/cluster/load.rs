@@ -313,7 +313,7 @@ impl Rows for ClusterRows {
         let loads = self.senders.take().ok_or_else(over)?.finish().map_err(given_up)?;
         let loads: Vec<(Place, _)> = loads.into_iter().map(|sent| (sent.place, Mutex::new(sent.load))).collect();
         let prepared = in_parallel(&loads, |(place, load)| load.lock().prepare().map_err(|e| at(&place.0, e)));
-        prepared.map_err(|failure| given_up(key_tables::attributed(self.transaction.database(), failure)))?;
+        prepared.map_err(given_up)?;
         let ClusterRows { database, def, summaries, transaction, rows, creates, staged, cancel, .. } = *self;
         // The threads that had it too have ended.
         let lasts = || Error::Node(Failure::new(FailureKind::Fatal, "the load has already finished"));

@@ -44,7 +44,6 @@ const LAYERS: &[(&str, &[&str])] = &[
     (
         "coordinator",
         &[
-            "error",
             "replication",
             "admin",
             "columnstore",

@@ -196,13 +196,13 @@ impl Transaction {
             return Ok(None);
         }
         let now = head.catalog.table_of(table.id).filter(|now| now.def.is_compatible_with(&table.def));
-        let table = Arc::clone(now.ok_or_else(|| Error::Altered(table.name().into()))?);
+        let table = Arc::clone(now.ok_or_else(|| Error::Altered(table.shown_name().into()))?);
         Ok(Some(Newest { catalog: Arc::clone(&head.catalog), table, forwards: head.forwards.clone() }))
     }
 
     fn outdated(&self, table: &Table) -> Error {
         self.locks.await_commits(table.id);
-        let name = table.name();
+        let name = table.shown_name();
         Error::Known(
             Cause::RowChanged,
             format!("rows of table '{name}' were changed by another transaction: run the transaction again"),

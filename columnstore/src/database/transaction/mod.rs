@@ -33,6 +33,7 @@ use super::snapshots::View;
 use super::writer::Load;
 use crate::definition::TableDef;
 use crate::definition::conform::RowNumbers;
+use crate::definition::global_keys::shown_name;
 use crate::log::Change;
 use crate::table::base_row::BaseRows;
 use crate::table::keys::SoughtKeys;
@@ -380,7 +381,7 @@ impl Transaction {
         for changed in self.pending() {
             let (id, (_, deleted)) = (changed.table.id, changed.validate(&head.catalog, &head.forwards)?);
             if changed.is_large() && !changed.orphans(&head.catalog).is_empty() {
-                return Err(Error::Conflict(format!("segments of table '{}' were merged", changed.table.name())));
+                return Err(Error::Conflict(format!("segments of table '{}' were merged", changed.table.shown_name())));
             }
             if changed.truncated {
                 changes.push(Change::TruncateTable(id));
@@ -415,7 +416,11 @@ struct Duplicates {
 fn duplicate(def: &TableDef, key: usize, columns: &[ArrayRef], row: usize, numbers: &RowNumbers<'_>) -> Error {
     let (unit, number) = (numbers.names().unit, numbers.of(row));
     let key = &def.unique_keys[key];
-    SoughtKeys::new(def, key, columns).duplicate(row, &key.name, stoa_error::internal::Place::table(&def.name).row(unit, number))
+    SoughtKeys::new(def, key, columns).duplicate(
+        row,
+        &key.name,
+        stoa_error::internal::Place::table(shown_name(def)).row(unit, number),
+    )
 }
 
 /// The rows for each partition; `None`: all. Without a shard key they go to the smallest partition.

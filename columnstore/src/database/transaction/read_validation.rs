@@ -118,7 +118,7 @@ impl Transaction {
         let Some(id) = claimed else { return Ok(()) };
         // Overlapping readers must not starve this commit.
         add_all(&mut self.locks.table().owner(self.number).writes, &writes);
-        let name = head.catalog.existing(id)?.name();
+        let name = head.catalog.existing(id)?.shown_name();
         Err(Error::Known(Cause::RowChanged, format!("a SERIALIZABLE transaction that read table '{name}' is still committing")))
     }
 
@@ -131,7 +131,7 @@ impl Transaction {
                 head.writes.affects(&self.snapshot.state_of(*id), *id, read)
             });
             if is_changed {
-                return Err(Error::Conflict(format!("could not serialize access: table '{}' was changed", seen.name())));
+                return Err(Error::Conflict(format!("could not serialize access: table '{}' was changed", seen.shown_name())));
             }
         }
         Ok(())

@@ -47,7 +47,7 @@ impl ReadView {
         if let Some([_, table]) = tables.get(&changed.base.id).filter(|[written, _]| Arc::ptr_eq(written, &changed.table)) {
             return Ok(Arc::clone(table));
         }
-        let name = changed.base.name();
+        let name = changed.base.shown_name();
         let old = self.version_of(&changed.base)?.ok_or_else(|| Error::Altered(name.into()))?;
         let hidden = changed.hidden.as_ref().filter(|hidden| !hidden.is_incomplete && hidden.duplicates.is_subset(&hidden.rows));
         let conflict =

@@ -46,7 +46,7 @@ impl Transaction {
             scan(&table, &ranges(&columns), &mut visit)?;
         }
         reads.check()?;
-        if missing > 0 { Err(Error::Conflict(format!("rows of table '{name}' were changed"))) } else { Ok(found) }
+        if missing > 0 { Err(Error::Conflict(format!("rows of table '{}' were changed", table.shown_name()))) } else { Ok(found) }
     }
 }
 

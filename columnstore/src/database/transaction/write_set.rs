@@ -193,7 +193,7 @@ impl TableChanges {
         catalog: &'a Catalog,
         forwards: &[(u64, Arc<Forward>)],
     ) -> Result<(&'a Arc<Table>, Vec<RoaringTreemap>)> {
-        let name = self.table.name();
+        let name = self.table.shown_name();
         let now = catalog.table_of(self.table.id).filter(|now| now.def.is_dropped() == self.table.def.is_dropped());
         let now = now.ok_or_else(|| Error::NoSuchTable(name.into()))?;
         now.def.check_writable()?;
@@ -224,7 +224,7 @@ impl TableChanges {
         let (since, except) = (Some(&*self.base.partitions[partition]), Some((deleted, now.ordinal(partition))));
         let (ours, theirs) = (self.added(partition), AddedRows { part: &now.partitions[partition], since, except });
         if let Some(key) = AddedRows::all(&ours).conflict(theirs, &now.def)? {
-            return Err(Error::Conflict(format!("a row with the same {} was added to table '{}'", key.name, now.name())));
+            return Err(Error::Conflict(format!("a row with the same {} was added to table '{}'", key.name, now.shown_name())));
         }
         reads.check()
     }

@@ -84,7 +84,7 @@ impl Load {
             changes.push(Change::CreateTable { id: table.id, def: Arc::clone(&table.def) });
         } else {
             let now = newest.table_of(table.id).filter(|now| now.def.is_dropped() == table.def.is_dropped());
-            let now = now.ok_or_else(|| Error::NoSuchTable(table.name().into()))?;
+            let now = now.ok_or_else(|| Error::NoSuchTable(table.shown_name().into()))?;
             now.def.check_writable()?;
             if !now.def.accepts_rows_of(&table.def) {
                 return Err(Error::Altered(table.name().into()));

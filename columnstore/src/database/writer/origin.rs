@@ -8,6 +8,7 @@ use stoa_error::internal::Place;
 
 use crate::definition::TableDef;
 use crate::definition::conform::RowNames;
+use crate::definition::global_keys::shown_name;
 
 /// Where some rows of a batch came from.
 #[derive(Clone, Debug)]
@@ -79,7 +80,7 @@ impl Origins {
             if row < *rows {
                 return Some(Place {
                     context: &origin.file,
-                    ..Place::table(&def.name).row(origin.names.unit, origin.number(row))
+                    ..Place::table(shown_name(def)).row(origin.names.unit, origin.number(row))
                 });
             }
             row -= rows;

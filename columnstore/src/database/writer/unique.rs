@@ -79,7 +79,7 @@ fn look(table: &Arc<Table>, segment: &Arc<Segment>, others: &[&Partition], origi
         }
         if let Some(row) = row {
             let place = origins.get(&segment.id()).and_then(|origins| origins.place(&table.def, row));
-            let unknown = Place::table(table.name()).message(Problem::Other("rows cannot be loaded"));
+            let unknown = Place::table(table.shown_name()).message(Problem::Other("rows cannot be loaded"));
             return Err(sought.duplicate(row, &key.name, place.unwrap_or(Place { context: &unknown, ..Place::default() })));
         }
     }

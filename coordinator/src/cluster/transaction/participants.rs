@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 use stoa_catalog::FeatureLevel;
-use stoa_columnstore::Clock;
+use stoa_columnstore::{Clock, TableKind};
 use stoa_rpc::internal::{Context, DirectQuery, LOOKUP_TIME, Mark, Output, Participant, Reply, Request, Step};
 use stoa_rpc::leaf::{LeafTransaction, QueryLimits, TransactionSetup};
 use stoa_rpc::{Cause, Failure, FailureKind, LeafPool, Result};
@@ -18,7 +18,7 @@ use crate::cluster::lost_leaves::check_not_lost;
 use crate::cluster::open_snapshots::OpenSnapshots;
 use crate::cluster::read_time::ReadTime;
 use crate::cluster::standby::{Standby, setup_on};
-use crate::cluster::{ClientTransactions, Database, Shared, key_tables};
+use crate::cluster::{ClientTransactions, Database, Shared};
 
 /// The steps for each leaf, by its address. That is also the order in which statements wait for locks.
 pub(super) type Calls = BTreeMap<String, Vec<Step>>;
@@ -128,8 +128,24 @@ impl Participants {
 
     /// Makes calls in parallel, and returns the outputs of all their steps in order.
     pub(super) fn run(&self, calls: &Calls, purpose: Purpose) -> Result<Vec<Output>> {
-        let replies = self.exchange(calls, purpose, false)?.into_iter().map(Reply::into_result);
-        Ok(self.all_or_first(calls.keys().zip(replies))?.into_iter().flatten().collect())
+        let (mut results, mut duplicate_entry) = (vec![], None);
+        for ((address, steps), reply) in calls.iter().zip(self.exchange(calls, purpose, false)?) {
+            if self.is_duplicate_entry(steps, &reply) {
+                duplicate_entry = duplicate_entry.or(reply.failure);
+            } else {
+                results.push((address, reply.into_result()));
+            }
+        }
+        // A row that repeats several keys is reported for a local one, such as the primary key, wherever the others are.
+        let outputs = self.all_or_first(results.into_iter())?;
+        duplicate_entry.map_or_else(|| Ok(outputs.into_iter().flatten().collect()), Err)
+    }
+
+    /// Whether a call stopped at a duplicate in the table of a global key.
+    fn is_duplicate_entry(&self, steps: &[Step], reply: &Reply) -> bool {
+        let Some(Step::Insert { table, .. }) = steps.get(reply.outputs.len()) else { return false };
+        reply.failure.as_ref().is_some_and(|failure| failure.kind == FailureKind::DuplicateKey)
+            && self.database.tables.get(table).is_some_and(|def| def.kind() == TableKind::GlobalKey)
     }
 
     /// Makes calls in parallel. After an error none was sent. `ends`: as [`Request::ends`].
@@ -170,19 +186,16 @@ impl Participants {
     pub(super) fn all_or_first<'a, T>(&self, results: impl Iterator<Item = (&'a String, Result<T>)>) -> Result<Vec<T>> {
         let mut failures = vec![];
         let all = results.filter_map(|(address, result)| result.map_err(|e| failures.push((address, e))).ok()).collect();
-        // A row that repeats several keys is reported for the primary key, wherever the others are.
-        let first = failures
-            .into_iter()
-            .min_by_key(|(address, failure)| (!is_in_doubt(failure), key_tables::is_duplicate_entry(failure), *address));
+        let first = failures.into_iter().min_by_key(|(address, failure)| (!is_in_doubt(failure), *address));
         first.map_or(Ok(all), |(address, failure)| Err(self.note_conflict(address, failure)))
     }
 
-    /// Remembers where to wait after a failure, and returns it as the client is to see it.
+    /// Remembers where to wait after a failure, and returns it.
     pub(super) fn note_conflict(&self, address: &str, failure: Failure) -> Failure {
         if matches!(failure.cause, Cause::RowLocked | Cause::RowChanged) {
             *self.conflict.lock() = Some(address.to_owned());
         }
-        key_tables::attributed(&self.database, failure)
+        failure
     }
 
     /// The transaction on a leaf at the current snapshot, for calls that stream rows.

@@ -19,7 +19,6 @@ use stoa_rpc::{Failure, FailureKind};
 
 use super::participants::{Calls, Purpose};
 use super::{ClusterTransaction, Place};
-use crate::cluster::key_tables;
 use crate::cluster::outcome::IN_DOUBT_DELAY;
 use crate::cluster::read_time::ClockReading;
 use crate::cluster::resolution::Decided;
@@ -145,7 +144,7 @@ impl ClusterTransaction {
                 self.ask_decider(ordinal, failure, cancel)
             }
             (_, Some(failure)) if outputs.len() < work => return Err(own.note_conflict(&address, failure).into()),
-            (_, Some(failure)) => Err(key_tables::attributed(self.database(), failure).into()),
+            (_, Some(failure)) => Err(failure.into()),
         };
         let outcome = self.conclude(commit, outcome, cancel);
         if outputs.len() < work {
