@@ -2,8 +2,8 @@
 //!
 //! Absence from the catalog proves nothing, because the catalog may be older than the leaves. A table is deleted only if it is stale and
 //! known to be dropped: the leaf has it in the recycle bin, or it has a tombstone. A database needs a tombstone, and its leaf checks
-//! that the copies are older than that. A stale key table is also deleted if its partition does not have its owner, as after an interrupted
-//! CREATE: it has no data of its own.
+//! that the copies are older than that. An interrupted CREATE leaves two more kinds of stale tables, which are deleted too: a staged table,
+//! which recovery would drop if the catalog had it, and a key table whose partition does not have its owner.
 //!
 //! A table is stale if no table of the catalog has its name, had it, or continues it. That is checked last while its name is claimed, and
 //! after a commit, so that no creation is running or in doubt. The drop names the version, so that it is harmless if it arrives late.
@@ -119,7 +119,8 @@ fn search(shared: &Shared, catalog: &Catalog, id: NodeId, address: &str, tombsto
             let owners = (tables.len() == copy.tables.len()).then(|| KeyOwners::of(&tables));
             let is_purged = |def: &TableDef| tombstones.is_some_and(|all| all.covers(catalog, &copy.database, def));
             let is_orphan = |def: &TableDef| owners.as_ref().is_some_and(|owners| owners.is_orphan(def));
-            let is_unneeded = |def: &TableDef| def.is_dropped() || is_orphan(def) || is_purged(def);
+            let is_unneeded =
+                |def: &TableDef| def.is_dropped() || def.state() == TableState::Staged || is_orphan(def) || is_purged(def);
             let stale = tables.into_iter().filter(|def| is_stale(catalog, &copy.database, def) && is_unneeded(def));
             found.tables.extend(stale.map(|def| ((copy.database.clone(), def.name.clone(), def.version()), def)));
         } else if !partition.is_some_and(|partition| partition.copies.all().any(|holder| holder == id))

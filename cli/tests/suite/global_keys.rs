@@ -244,27 +244,36 @@ fn a_read_view_treats_global_keys_like_local_ones() {
     }
 }
 
-#[test]
-fn the_key_tables_of_an_interrupted_create_are_deleted() {
+/// Kills the coordinator when the leaf has created a table whose definition contains `marker`, and waits for the deletion of `tables`.
+fn interrupt_create(statement: &str, marker: &'static [u8], tables: usize) {
     let mut cluster = LinkedCluster::start(1, 1, "PARTITIONS 2 REDUNDANCY 1", &[]);
-    cluster.ok(&format!("CREATE TABLE t ({COLUMNS}); INSERT INTO t SELECT i, 'e' || i, NULL, 0 FROM range(9) r(i)"));
+    cluster.ok("CREATE TABLE t (id INT PRIMARY KEY, email TEXT UNIQUE); INSERT INTO t SELECT i, 'e' || i FROM range(9) r(i)");
     let [is_sent, is_released] = [(); 2].map(|()| Arc::new(AtomicBool::new(false)));
     let flags = (is_sent.clone(), is_released.clone());
-    // Holds back the reply to the creation of the first key table.
     cluster.links[1].set_filter(move |_, direction, bytes| {
         if matches!(direction, Direction::Reply) && flags.0.load(Ordering::SeqCst) {
             wait_until("the coordinator is gone", || flags.1.load(Ordering::SeqCst));
         }
-        flags.0.fetch_or(bytes.windows(10).any(|window| window == b"shard_hash"), Ordering::SeqCst);
+        flags.0.fetch_or(bytes.windows(marker.len()).any(|window| window == marker), Ordering::SeqCst);
     });
     let mut session = cluster.session(0);
-    session.send(&format!("CREATE TABLE u ({COLUMNS})"));
-    wait_until("the leaf hears of a key table", || is_sent.load(Ordering::SeqCst));
+    session.send(statement);
+    wait_until("the leaf hears of the table", || is_sent.load(Ordering::SeqCst));
     cluster.kill(0);
     is_released.store(true, Ordering::SeqCst);
     cluster.restart(0, &[]);
-    wait_until("it is deleted", || cluster.log(0).contains("deleted a table that the catalog no longer has"));
+    wait_until("they are deleted", || cluster.log(0).matches("deleted a table that the catalog no longer has").count() >= tables);
     cluster.ok("DELETE FROM t");
+}
+
+#[test]
+fn key_tables_are_deleted_if_their_owner_reached_no_leaf() {
+    interrupt_create(&format!("CREATE TABLE u ({COLUMNS})"), b"shard_hash", 1);
+}
+
+#[test]
+fn key_tables_are_deleted_if_their_owner_reached_only_the_leaves() {
+    interrupt_create("CREATE TABLE u (id INT PRIMARY KEY, email TEXT UNIQUE, of_the_owner INT)", b"of_the_owner", 2);
 }
 
 #[test]

@@ -465,7 +465,9 @@ impl LeafService for Leaf {
     }
 
     fn dropped_holdings(&self) -> Result<Holdings> {
-        let copies = self.databases.held_with(|def, owners| def.is_dropped() || owners.is_orphan(def));
+        let copies = self.databases.held_with(|def, owners| {
+            def.is_dropped() || def.state() == stoa_columnstore::TableState::Staged || owners.is_orphan(def)
+        });
         Ok(Holdings { copies, ..Holdings::default() })
     }
 

@@ -1,10 +1,9 @@
 //! The life cycle of the tables that enforce global keys ([`GlobalKey`]). They enter and leave the catalog in the same commit as their
 //! owner or its key. In between they are ordinary sharded tables, which fail over, move and split with their partitions.
 
-use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 
-use stoa_columnstore::internal::{GlobalKey, global_keys, has_global_keys};
+use stoa_columnstore::internal::{GlobalKey, global_keys};
 use stoa_columnstore::{SchemaChange, TableDef};
 use stoa_engine::{Error, Result};
 
@@ -16,11 +15,9 @@ pub(super) fn of<'a>(database: &Database, owner: &'a TableDef) -> Result<Vec<(Gl
     Ok(found.collect::<Option<_>>().ok_or_else(|| stoa_columnstore::Error::Altered(owner.name.clone()))?)
 }
 
-/// A new table, with an identity if it needs one, and its key tables.
-pub(super) fn create(owner: TableDef) -> (TableDef, Vec<TableDef>) {
-    let owner = if has_global_keys(&owner) { owner.identified(RandomState::new().hash_one(0).max(1)) } else { owner };
-    let tables = global_keys(&owner).map(|key| key.definition().with_version(owner.version())).collect();
-    (owner, tables)
+/// The key tables of a new table. It is staged, and so has an identity.
+pub(super) fn create(owner: &TableDef) -> Vec<TableDef> {
+    global_keys(owner).map(|key| key.definition().with_version(owner.version())).collect()
 }
 
 /// The changes of key tables that commit together with a change of their owner.

@@ -5,6 +5,7 @@ use std::sync::atomic::Ordering;
 
 use stoa_admin::{AdminCommand, ResourcePools, UserCommand};
 use stoa_catalog::{Command, Definition, Privilege, Scope};
+use stoa_columnstore::internal::has_global_keys;
 use stoa_columnstore::{
     AlterTable, MergeStatus, SchemaChange, StorageRequest, Table, TableDef, TableKind, TableState, encode_definition,
 };
@@ -23,7 +24,7 @@ use stoa_plan::{Query, TableStatistics};
 use stoa_rpc::internal::DdlStep;
 use stoa_sql::Optimize;
 
-use super::ddl::LeaderLease;
+use super::ddl::{LeaderLease, StagedTable};
 use super::elsewhere::plain;
 use super::transaction::ClusterTransaction;
 use super::{Cluster, key_tables};
@@ -128,7 +129,11 @@ impl Store for Cluster {
         if let Some(lease) = &self.lease {
             return lease.run(&self.database, DdlStep::CreateTable(encode_definition(&def)), def.state() == TableState::Live);
         }
-        let (def, keys) = key_tables::create(self.newest(def));
+        if def.state() == TableState::Live && has_global_keys(&def) {
+            return StagedTable::create(self.on(&self.database), def)?.publish();
+        }
+        let def = self.newest(def);
+        let (keys, is_staged) = (key_tables::create(&def), def.state() == TableState::Staged);
         let claims = [&def].into_iter().chain(&keys).map(|def| self.shared.admin.claim(&self.database, &def.name));
         let _claims = claims.collect::<Result<Vec<_>>>()?;
         // What a try leaves on the leaves, the next one removes.
@@ -139,12 +144,14 @@ impl Store for Cluster {
             keys.iter().try_for_each(|key| self.create_on_leaves(key).map(drop))?;
             Ok((self.create_on_leaves(&def)?, steady))
         });
-        self.shared.admin.has_missed_drop.fetch_or(created.is_err() && !keys.is_empty(), Ordering::Relaxed);
-        let (database, _steady) = created?;
-        let create = |def| Command::CreateTable { database: database.name.clone(), definition: Definition::new(def) };
-        let command =
-            if keys.is_empty() { create(def) } else { Command::Batch(keys.into_iter().chain([def]).map(create).collect()) };
-        self.shared.admin.change(&command)
+        let committed = created.and_then(|(database, _steady)| {
+            let create = |def| Command::CreateTable { database: database.name.clone(), definition: Definition::new(def) };
+            let command =
+                if keys.is_empty() { create(def) } else { Command::Batch(keys.into_iter().chain([def]).map(create).collect()) };
+            self.shared.admin.change(&command)
+        });
+        self.shared.admin.has_missed_drop.fetch_or(is_staged && committed.is_err(), Ordering::Relaxed);
+        committed
     }
 
     fn create_table_rows(&self, def: TableDef) -> Result<Box<dyn Rows>> {

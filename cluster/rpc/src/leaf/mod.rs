@@ -177,7 +177,7 @@ pub trait LeafService: Send + Sync {
         Ok(CatalogReply::NeedsFull)
     }
 
-    /// As [`LeafService::holdings`], but it may omit everything except the tables in the recycle bin and orphaned key tables.
+    /// As [`LeafService::holdings`], but it may omit everything except the tables in the recycle bin, staged tables and orphaned key tables.
     ///
     /// # Errors
     /// If it does not answer.

@@ -1,7 +1,7 @@
 //! A table that is created with its rows under a lease, or with global keys.
 //!
-//! It is staged, so that a load that outlives its lease cannot reach another table of the same name, and so that a failure drops
-//! the key tables.
+//! It is staged, so that a load that outlives its lease cannot reach another table of the same name, and so that a failure or
+//! the reconciler drops the key tables.
 
 use stoa_columnstore::{SchemaChange, TableDef, TableState};
 use stoa_engine::internal::staged_definition;
