@@ -306,6 +306,13 @@ fn a_row_that_repeats_several_keys_is_reported_for_the_primary_key() {
 }
 
 #[test]
+fn optimize_table_includes_the_key_tables() {
+    let cluster = Cluster::start(1);
+    cluster.ok(&format!("CREATE TABLE t ({COLUMNS}); INSERT INTO t VALUES (1, 'a', 'c', 0); OPTIMIZE TABLE t FLUSH"));
+    assert_eq!(crate::staging::files(cluster.path()), 3);
+}
+
+#[test]
 fn a_data_directory_joins_such_a_table_with_partitioned_ones() {
     let place = Place::new();
     place.csv(&format!("CREATE TABLE t ({COLUMNS}); INSERT INTO t SELECT i, 'e' || i, NULL, 0 FROM range(100000) r(i)"));

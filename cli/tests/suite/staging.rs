@@ -52,7 +52,7 @@ impl Drop for Stall {
 }
 
 /// The number of complete and partial segment files under a path.
-fn files(path: &Path) -> usize {
+pub fn files(path: &Path) -> usize {
     match fs::read_dir(path) {
         Ok(entries) => entries.flatten().map(|entry| files(&entry.path())).sum(),
         Err(_) => path.extension().is_some_and(|kind| kind == "segment" || kind == "part").into(),

@@ -1,8 +1,10 @@
 //! Segment merges on the leaves: OPTIMIZE TABLE and SHOW MERGE STATUS.
 
+use stoa_columnstore::internal::global_keys;
 use stoa_columnstore::{MergeState, MergeStatus};
 use stoa_engine::{Result, existing};
 use stoa_exec::CancelToken;
+use stoa_rpc::Cause;
 use stoa_rpc::leaf::{OptimizeHow, REFERENCE};
 use stoa_sql::Optimize;
 
@@ -26,7 +28,14 @@ impl Cluster {
         };
         let database = self.view()?;
         in_parallel(&database.leaves, |address| {
-            self.shared.leaves.leaf(address)?.optimize(&database.name, &def.name, how).map_err(|e| at(address, e))
+            let leaf = self.shared.leaves.leaf(address)?;
+            let optimize = |table: &str| leaf.optimize(&database.name, table, how).map_err(|e| at(address, e));
+            optimize(&def.name)?;
+            global_keys(&def).try_for_each(|key| match optimize(&key.table_name()) {
+                // ALTER TABLE has just dropped or rebuilt the key.
+                Err(failure) if failure.cause == Cause::NoTable => Ok(()),
+                done => done,
+            })
         })?;
         Ok(())
     }
