@@ -11,6 +11,7 @@ mod inference;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use stoa_columnstore::internal::KeyOwners;
 use stoa_columnstore::{TableDef, decode_definition};
 use stoa_replication::REFERENCE;
 use stoa_replication::{HeldCopy, Holdings, NodeInfo};
@@ -93,6 +94,7 @@ pub fn recover_identified(
             *partition = roles(&place, partition, found, &mut findings);
         }
         tables(key, database, held, &mut findings);
+        forget_orphaned_key_tables(database);
     }
     unknown(&catalog, held, &mut findings);
     (catalog, findings)
@@ -348,6 +350,12 @@ fn tables(key: &str, database: &mut Database, held: &BTreeMap<String, Holdings>,
         };
         findings.push(finding.in_database(&database.name, None));
     }
+}
+
+/// No statement can drop a key table without an owner, and one that the leaves no longer have would fail every backup.
+fn forget_orphaned_key_tables(database: &mut Database) {
+    let owners = KeyOwners::of(database.tables.values().map(|known| &**known.table()));
+    database.tables.retain(|_, known| !owners.is_orphan(known.table()));
 }
 
 /// Copies of what the catalog does not have.

@@ -1,7 +1,8 @@
 //! What a recovered catalog must be, whatever the leaves hold.
 
 use proptest::prelude::*;
-use stoa_columnstore::{BitmapIndex, ColumnDef, encode_definition};
+use stoa_columnstore::internal::global_keys;
+use stoa_columnstore::{BitmapIndex, ColumnDef, UniqueKey, encode_definition};
 use stoa_replication::{FeatureLevel, Position};
 
 use super::*;
@@ -177,6 +178,25 @@ fn tables_that_are_not_everywhere_are_only_reported() {
     }
     let (after, findings) = recover(&empty(), &held);
     assert!(!after.databases["d"].tables.contains_key("new") && actions(&findings, "WARNING") == 1);
+}
+
+#[test]
+fn key_tables_are_recovered_only_with_their_owner() {
+    let mut owner = table("u").identified(7);
+    owner.columns.push(ColumnDef { name: "b".into(), ..owner.columns[0].clone() });
+    owner.unique_keys.push(UniqueKey { name: "b".into(), columns: vec![1] });
+    let key = global_keys(&owner).next().unwrap().definition();
+    let without_key = TableDef { unique_keys: vec![], ..owner.clone() }.with_version(99);
+    let has_key = |kept: &Catalog, tables: &[TableDef]| {
+        recover(&empty(), &held(kept, tables)).0.databases["d"].tables.contains_key(&key.name)
+    };
+    let mut kept = catalog();
+    assert!(has_key(&kept, &[key.clone(), owner.clone()]));
+    assert!(!has_key(&kept, std::slice::from_ref(&key)));
+    for def in [key.clone(), owner] {
+        kept.databases.get_mut("d").unwrap().tables.insert(def.name.clone(), Definition::new(def));
+    }
+    assert!(!has_key(&kept, &[without_key]));
 }
 
 #[test]
