@@ -216,7 +216,7 @@ impl Transaction {
         let (table, numbers) = (self.existing(name)?, numbers.into());
         let columns = table.canonical_columns(batch, numbers.names())?;
         let found = self.duplicates_of(&table, &columns)?;
-        if let Some((row, key)) = found.repeated.or_else(|| found.there.first().map(|(row, _, key)| (*row, *key))) {
+        if let Some((row, key)) = found.repeated.or_else(|| found.there.iter().map(|(row, _, key)| (*row, *key)).min()) {
             self.note_probe(&table, &columns);
             return Err(duplicate(&table.def, key, &columns, row, &numbers));
         }
