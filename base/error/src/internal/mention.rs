@@ -5,24 +5,10 @@
 pub enum Object {
     /// A table or view.
     Relation,
-    /// What the message calls a table.
-    Table,
     /// A database.
     Database,
     /// A column.
     Column,
-}
-
-impl Object {
-    /// The text before its name.
-    fn opening(self) -> &'static str {
-        match self {
-            Object::Relation => "'",
-            Object::Table => "table '",
-            Object::Database => "database '",
-            Object::Column => "column '",
-        }
-    }
 }
 
 /// What the first name of a message stands for.
@@ -60,7 +46,11 @@ impl<'a> Mention<'a> {
     /// `None` if the message names no such object.
     #[must_use]
     pub fn parse(object: Object, message: &'a str) -> Option<Self> {
-        let (before, quoted) = message.split_once(object.opening())?;
+        let (before, quoted) = message.split_once(match object {
+            Object::Relation => "'",
+            Object::Database => "database '",
+            Object::Column => "column '",
+        })?;
         let (name, after) = split_at_closing_quote(quoted)?;
         let role = match before {
             "in view " => Role::EnclosingView,
@@ -74,13 +64,6 @@ impl<'a> Mention<'a> {
                 _ => None,
             };
         Some(Mention { name, role, clause })
-    }
-
-    /// The message with another name for the object that [`Mention::parse`] finds.
-    #[must_use]
-    pub fn renamed(object: Object, message: &str, name: &str) -> Option<String> {
-        let (before, quoted) = message.split_once(object.opening())?;
-        Some(format!("{before}{}{name}'{}", object.opening(), split_at_closing_quote(quoted)?.1))
     }
 }
 
