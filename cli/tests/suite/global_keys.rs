@@ -244,37 +244,72 @@ fn a_read_view_treats_global_keys_like_local_ones() {
     }
 }
 
-#[test]
-fn the_key_tables_of_an_interrupted_create_are_deleted() {
+/// Kills the coordinator when the leaf has created a table whose definition contains `marker`, and waits for the deletion of `tables`.
+fn interrupt_create(statement: &str, marker: &'static [u8], tables: usize) {
     let mut cluster = LinkedCluster::start(1, 1, "PARTITIONS 2 REDUNDANCY 1", &[]);
-    cluster.ok(&format!("CREATE TABLE t ({COLUMNS}); INSERT INTO t SELECT i, 'e' || i, NULL, 0 FROM range(9) r(i)"));
+    cluster.ok("CREATE TABLE t (id INT PRIMARY KEY, email TEXT UNIQUE); INSERT INTO t SELECT i, 'e' || i FROM range(9) r(i)");
     let [is_sent, is_released] = [(); 2].map(|()| Arc::new(AtomicBool::new(false)));
     let flags = (is_sent.clone(), is_released.clone());
-    // Holds back the reply to the creation of the first key table.
     cluster.links[1].set_filter(move |_, direction, bytes| {
         if matches!(direction, Direction::Reply) && flags.0.load(Ordering::SeqCst) {
             wait_until("the coordinator is gone", || flags.1.load(Ordering::SeqCst));
         }
-        flags.0.fetch_or(bytes.windows(10).any(|window| window == b"shard_hash"), Ordering::SeqCst);
+        flags.0.fetch_or(bytes.windows(marker.len()).any(|window| window == marker), Ordering::SeqCst);
     });
     let mut session = cluster.session(0);
-    session.send(&format!("CREATE TABLE u ({COLUMNS})"));
-    wait_until("the leaf hears of a key table", || is_sent.load(Ordering::SeqCst));
+    session.send(statement);
+    wait_until("the leaf hears of the table", || is_sent.load(Ordering::SeqCst));
     cluster.kill(0);
     is_released.store(true, Ordering::SeqCst);
     cluster.restart(0, &[]);
-    wait_until("it is deleted", || cluster.log(0).contains("deleted a table that the catalog no longer has"));
+    wait_until("they are deleted", || cluster.log(0).matches("deleted a table that the catalog no longer has").count() >= tables);
     cluster.ok("DELETE FROM t");
+}
+
+#[test]
+fn key_tables_are_deleted_if_their_owner_reached_no_leaf() {
+    interrupt_create(&format!("CREATE TABLE u ({COLUMNS})"), b"shard_hash", 1);
+}
+
+#[test]
+fn key_tables_are_deleted_if_their_owner_reached_only_the_leaves() {
+    interrupt_create("CREATE TABLE u (id INT PRIMARY KEY, email TEXT UNIQUE, of_the_owner INT)", b"of_the_owner", 2);
 }
 
 #[test]
 fn errors_name_the_owner_of_a_key_table() {
     let cluster = start("");
     let client = cluster.client();
-    run(&client, "BEGIN; INSERT INTO t VALUES (1, 'a', NULL, 0)").unwrap();
-    cluster.ok("INSERT INTO t VALUES (2, 'A', NULL, 0)");
-    let failure = client.query("COMMIT").map(drop).unwrap_err();
-    assert!(failure.message.contains("table 't'"), "{failure}");
+    for (ddl, table) in [
+        ("TRUNCATE t", "t"),
+        ("ALTER TABLE t RENAME TO \"it's u\"", "it's u"),
+        ("ALTER TABLE \"it's u\" MODIFY email TEXT COLLATE utf8mb4_general_ci, RENAME TO v", "v"),
+        ("DROP TABLE v; UNDROP TABLE v AS w", "w"),
+    ] {
+        let (insert, named) = (format!("INSERT INTO \"{table}\" VALUES"), format!("table '{table}'"));
+        cluster.ok(&format!("{ddl}; DELETE FROM \"{table}\""));
+        run(&client, &format!("BEGIN; {insert} (1, 'a', NULL, 0)")).unwrap();
+        cluster.ok(&format!("{insert} (2, 'A', NULL, 0)"));
+        let failure = client.query("COMMIT").map(drop).unwrap_err();
+        assert!(failure.message.contains(&named), "{failure}");
+        cluster.fails(&format!("{insert} (3, 'a', NULL, 0)"), &format!("{named}, row 1: duplicate key email"));
+    }
+}
+
+#[test]
+fn a_row_that_repeats_several_keys_is_reported_for_the_primary_key() {
+    let cluster = start("");
+    cluster.ok("INSERT INTO t SELECT i, 'e' || i, NULL, 0 FROM range(8) r(i)");
+    for id in 0..8 {
+        cluster.fails(&format!("INSERT INTO t VALUES ({id}, 'e0', NULL, 0)"), &format!("({id}) already exists"));
+    }
+}
+
+#[test]
+fn optimize_table_includes_the_key_tables() {
+    let cluster = Cluster::start(1);
+    cluster.ok(&format!("CREATE TABLE t ({COLUMNS}); INSERT INTO t VALUES (1, 'a', 'c', 0); OPTIMIZE TABLE t FLUSH"));
+    assert_eq!(crate::staging::files(cluster.path()), 3);
 }
 
 #[test]

@@ -24,6 +24,7 @@ use super::lock_table::{LockId, LockTable, Target};
 use crate::catalog::Catalog;
 use crate::definition::TableDef;
 use crate::definition::carry_over::{carries_over, keeps_locks};
+use crate::definition::global_keys::shown_name;
 use crate::log::Change;
 use crate::segment::Segment;
 use crate::table::Table;
@@ -215,7 +216,7 @@ impl Locks {
         for (id, def) in &*self.definitions.lock() {
             let is_altered = catalog.table_of(*id).is_none_or(|now| !protects(&now.def, def));
             if is_altered && self.table().owner(self.owner).used_in(*id) > 0 {
-                return Err(Error::Altered(def.name.clone()));
+                return Err(Error::Altered(shown_name(def).into()));
             }
         }
         Ok(())
@@ -326,7 +327,7 @@ fn has_any_key(table: &Table, (segment, deleted): (&Segment, &RoaringBitmap), ta
 }
 
 fn locked(table: &Table) -> Error {
-    Error::Known(Cause::RowLocked, format!("rows of table '{}' are locked by another transaction", table.name()))
+    Error::Known(Cause::RowLocked, format!("rows of table '{}' are locked by another transaction", table.shown_name()))
 }
 
 /// The locks on the unique keys of rows, each with the position of its row. `column` returns a column by its ordinal.
