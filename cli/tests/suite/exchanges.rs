@@ -76,11 +76,11 @@ fn sparse_keys_of_several_partitions_are_joined_together() {
     let folder = tempfile::tempdir().unwrap();
     let cluster = Leaves::start(folder.path(), 2, 6, &Settings::default(), &Options { fsync: false, ..Options::default() });
     let tables = "
-        CREATE TABLE f (SHARD KEY (k)) AS SELECT i AS n, i * 100 - i % 4 * 99 - 5000 AS k FROM generate_series(1, 30000) s(i);
+        CREATE TABLE f (SHARD KEY (k)) AS SELECT i AS n, i * 100 - i % 4 * 99 - 5000 AS k FROM generate_series(1, 60000) s(i);
         CREATE TABLE d (SHARD KEY (k)) AS SELECT n, k, copy FROM f, generate_series(1, 2) s(copy) WHERE n % 100 < 3;
         INSERT INTO d VALUES (0, NULL, 1), (0, 50, 1)";
     run(&cluster.session, tables).unwrap();
-    for (join, copies, rows) in [("JOIN", 1, 900), ("JOIN", 2, 1800), ("LEFT JOIN", 1, 902), ("LEFT JOIN", 2, 1802)] {
+    for (join, copies, rows) in [("JOIN", 1, 1800), ("JOIN", 2, 3600), ("LEFT JOIN", 1, 1802), ("LEFT JOIN", 2, 3602)] {
         let from = format!("FROM d {join} f USING (k) WHERE copy <= {copies} AND d.n = coalesce(f.n, 0) + copy - copy");
         assert_eq!(numbers(&cluster, &format!("SELECT count(*) {from}")), [rows], "{from}");
     }

@@ -162,6 +162,13 @@ fn run_and_roll_back(session: &Session, sql: &str, values: &[Literal]) -> Result
     result
 }
 
+/// Repeats the first item of an IN list, which is the first value of its statement.
+fn lengthen_list(sql: &mut String, values: &mut Vec<Literal>, times: usize) {
+    let Some((before, items)) = sql.split_once(" IN (") else { return };
+    *sql = format!("{before} IN ({}{items}", items.split_inclusive(", ").next().unwrap().repeat(times));
+    values.splice(..0, values.first().map_or(vec![], |first| vec![first.clone(); times]));
+}
+
 #[test]
 fn the_cache_changes_no_result_and_no_error() {
     let folder = tempfile::tempdir().unwrap();
@@ -176,7 +183,6 @@ fn the_cache_changes_no_result_and_no_error() {
         let zone = format!("SET TIME ZONE '{}'", random.pick(ZONES));
         [&cached, &uncached].into_iter().for_each(|session| drop(run(session, &zone, &[]).unwrap()));
         for turn in 0..8 {
-            let template = template.replace(" IN (", &format!(" IN ({}", "?, ".repeat(2 - turn % 3)));
             let (mut sql, mut values, is_prepared) = (template.clone(), vec![], random.below(3) == 0);
             for _ in template.matches('?') {
                 if is_prepared {
@@ -185,6 +191,7 @@ fn the_cache_changes_no_result_and_no_error() {
                     sql = sql.replacen('?', random.literal(suitable), 1);
                 }
             }
+            lengthen_list(&mut sql, &mut values, 2 - turn % 3);
             hits[at] += usize::from(is_cached(&cached, &sql, &values));
             // Point lookups run outside of transactions only.
             let run = if is_query { run } else { run_and_roll_back };
