@@ -173,16 +173,16 @@ fn the_leader_sends_rows_back() {
     cluster.ok("DROP DATABASE gone PURGE");
     cluster.start_again();
     let port = leaf.rsplit_once(':').unwrap().1;
-    wait_until("the orphans are listed", || {
-        satisfies(ok(&cluster, follower, "EXPLAIN CLEAR ORPHAN DATABASES"), |reply| reply.matches("to be removed").count() == 2)
-    });
-    // A leaf is asked only while it is online.
-    let mut removed = 0;
+    let orphans = || {
+        let listed = ok(&cluster, follower, "EXPLAIN CLEAR ORPHAN DATABASES");
+        listed.lines().filter(|line| line.contains(&format!(",{port},gone_")) && line.contains("to be removed")).count()
+    };
+    wait_until("the orphans are listed", || satisfies(orphans(), |count| *count == 2));
+    // The leader may delete them by itself first, because the database has a tombstone.
     wait_until("the orphans are removed", || {
         let listed = ok(&cluster, follower, "CLEAR ORPHAN DATABASES");
         assert!(listed.starts_with("Host,Port,Database_Name,Bytes,Status\n"), "{listed}");
-        removed += listed.lines().filter(|line| line.contains(&format!(",{port},gone_")) && line.ends_with(",removed")).count();
-        removed >= 2
+        orphans() == 0
     });
     // Texts come as before, and there is nothing left.
     let again = ok(&cluster, follower, "CREATE DATABASE gone PARTITIONS 2; CLEAR ORPHAN DATABASES");
