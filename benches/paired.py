@@ -13,9 +13,9 @@ import pathlib
 import statistics
 import subprocess
 import sys
-import time
 
 import shapes
+from storage_costs import cpu_time
 
 WARM_UP_RUNS = 2
 
@@ -33,10 +33,7 @@ class SetUp(shapes.Stoa):
 
     def cpu_time(self, text: str) -> float:
         assert self.process
-        clock = ~self.process.pid << 3 | 2  # See clock_getcpuclockid(3).
-        began = time.clock_gettime(clock)
-        self.run(text)
-        return time.clock_gettime(clock) - began
+        return cpu_time(self.process.pid, lambda: self.run(text))
 
 
 def main() -> None:
