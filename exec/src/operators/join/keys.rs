@@ -58,7 +58,7 @@ const MOST_BUCKET_ROWS: usize = 1 << 24;
 /// How many rows may be looked up in a table or a filter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Probes {
-    /// At most a vector.
+    /// No more than the budget of a small query allows.
     Few,
     Many,
 }
