@@ -4,6 +4,7 @@
 //! has; a rename is atomic. Any part of what was not synced may survive a crash.
 
 pub(crate) mod atomic_bits;
+mod local_file;
 pub(crate) mod mapped;
 pub(crate) mod paged;
 pub(crate) mod rationed;
@@ -11,12 +12,13 @@ pub(crate) mod reserve;
 pub(crate) mod waiting;
 
 use std::fs::{self, File};
-use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::io::{self, Read};
 use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
 
 use arrow::buffer::{Buffer, MutableBuffer};
 
+use local_file::LocalFile;
 use mapped::map;
 
 pub use crate::disk::mapped::FileBytes;
@@ -186,7 +188,7 @@ pub struct LocalDisk;
 
 impl Disk for LocalDisk {
     fn create(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
-        Ok(Box::new(LocalFile(File::options().write(true).create_new(true).open(path)?)))
+        Ok(Box::new(LocalFile::create(path)?))
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
@@ -266,46 +268,6 @@ impl Disk for LocalDisk {
 
     fn sync_folder(&self, path: &Path) -> io::Result<()> {
         File::open(path)?.sync_all()
-    }
-}
-
-/// A file whose cursor is at its end.
-struct LocalFile(File);
-
-impl LocalFile {
-    fn open(path: &Path) -> io::Result<LocalFile> {
-        let mut file = File::options().write(true).open(path)?;
-        file.seek(SeekFrom::End(0))?;
-        Ok(LocalFile(file))
-    }
-}
-
-impl DiskFile for LocalFile {
-    fn append(&self, bytes: &[u8]) -> io::Result<()> {
-        (&self.0).write_all(bytes)
-    }
-
-    fn reserve(&self, length: u64) -> bool {
-        cfg!(unix) && self.allocate(length).is_ok()
-    }
-
-    /// Room that is only allocated would have the file system note with each sync which of it was written.
-    #[cfg(unix)]
-    fn allocate(&self, length: u64) -> io::Result<()> {
-        use std::os::unix::fs::FileExt;
-        static ZEROS: [u8; 1 << 16] = [0; 1 << 16];
-        let known = self.0.metadata()?;
-        let fill = |at: u64| self.0.write_all_at(&ZEROS[..ZEROS.len().min((length - at) as usize)], at);
-        (known.len()..length).step_by(ZEROS.len()).try_for_each(fill)
-    }
-
-    fn truncate(&self, length: u64) -> io::Result<()> {
-        self.0.set_len(length)?;
-        (&self.0).seek(SeekFrom::Start(length)).map(drop)
-    }
-
-    fn sync(&self) -> io::Result<()> {
-        self.0.sync_data()
     }
 }
 

@@ -1,6 +1,5 @@
 //! The operating system's files, written within the limits of a [`Reserve`].
 
-use std::fs::File;
 use std::io::{self, Read, Write};
 use std::path::Path;
 use std::sync::Arc;
@@ -61,7 +60,7 @@ impl Ration {
 impl Disk for RationedDisk {
     fn create(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
         let ration = self.ration(path);
-        Ok(Box::new(RationedFile { file: LocalFile(ration.spend(0, || File::create_new(path))?), ration }))
+        Ok(Box::new(RationedFile { file: ration.spend(0, || LocalFile::create(path))?, ration }))
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
@@ -128,7 +127,7 @@ struct RationedFile {
 
 impl Write for &RationedFile {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.ration.spend(bytes.len(), || (&self.file.0).write(bytes))
+        self.ration.spend(bytes.len(), || (&self.file).write(bytes))
     }
 
     fn flush(&mut self) -> io::Result<()> {
