@@ -11,7 +11,7 @@ use arrow::datatypes::{DataType, Int64Type};
 use stoa_columnstore::{Clock, Database, Error, Options, RowNames, Snapshot, TableDef, Transaction};
 use stoa_testing::{let_time_pass, wait_until};
 
-use crate::tables::{column, options, read_all};
+use crate::tables::{column, fill, options, read_all};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -69,6 +69,19 @@ fn a_transaction_has_one_commit_timestamp_everywhere() {
     let prepared = adds(&other, 3).prepare(8, 0).unwrap();
     other.resolve(8, None).unwrap();
     assert_eq!(seen(&other, prepared + 1), BTreeSet::from([1, 2]));
+}
+
+#[test]
+fn the_files_of_a_dropped_table_go_after_its_last_snapshot() {
+    let folder = tempfile::tempdir().unwrap();
+    let setup = Options { default_partitions: 1, keep_snapshots: Duration::from_millis(1), ..options(64) };
+    let database = Database::open(folder.path(), setup).unwrap();
+    let file = fill(&database, "t", 64).segments().next().unwrap().path().to_owned();
+    database.drop_table("t", false).unwrap();
+    wait_until("the file is deleted", || {
+        database.prune_snapshots();
+        !file.exists()
+    });
 }
 
 #[test]

@@ -189,8 +189,9 @@ impl SnapshotHistory {
             commit.publish(state);
             false
         });
+        let is_redefined = versions.newest.definitions != catalog.definitions;
         // Older releases plan a query on the newest definitions, and may read at a timestamp that is slightly older.
-        let replaces = versions.newest.definitions != catalog.definitions && self.clock.has_legacy_peers();
+        let replaces = is_redefined && self.clock.has_legacy_peers();
         if versions.newest.sequence + timed_records < catalog.sequence && !replaces {
             timestamp = timestamp.max(self.clock.tick());
         }
@@ -202,6 +203,7 @@ impl SnapshotHistory {
                 catalog: previous,
                 pending,
                 superseded: self.clock.elapsed(),
+                is_redefined,
             });
             self.expire(&mut versions);
         }

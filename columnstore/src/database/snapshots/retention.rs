@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
+use std::thread::JoinHandle;
 
 use super::view::TimedCommit;
 use crate::SnapshotHolds;
@@ -18,6 +19,8 @@ pub(super) struct OldState {
     pub pending: Vec<Arc<TimedCommit>>,
     /// When that was ([`crate::Clock::elapsed`]).
     pub superseded: u64,
+    /// Whether it may be the last state with a table, whose files are deleted with it.
+    pub is_redefined: bool,
 }
 
 /// Both lists are ascending, and `held` precedes `recent`.
@@ -25,6 +28,8 @@ pub(super) struct OldState {
 pub(super) struct OldStates {
     held: Vec<OldState>,
     recent: VecDeque<OldState>,
+    /// The newest of the threads that drop redefined states. Each waits for its predecessor.
+    deleter: Option<JoinHandle<()>>,
 }
 
 impl OldStates {
@@ -45,16 +50,37 @@ impl OldStates {
             if self.recent.len() <= MAX_RECENT && (first.superseded >= before || may_be_pinned()) {
                 return;
             }
-            self.held.extend(self.recent.pop_front().filter(|state| is_held(state, holds)));
+            let Some(state) = self.recent.pop_front() else { return };
+            if state.is_redefined {
+                self.held.iter_mut().for_each(|earlier| earlier.is_redefined = true);
+            }
+            self.keep_if_held(state, holds);
         }
     }
 
     /// Drops the expired states that are no longer held.
     pub fn release(&mut self, holds: Option<&SnapshotHolds>) {
-        self.held.retain(|state| is_held(state, holds));
+        std::mem::take(&mut self.held).into_iter().for_each(|state| self.keep_if_held(state, holds));
+    }
+
+    /// Commits and reads wait for the caller, so it leaves the deletion of a whole table to a thread.
+    fn keep_if_held(&mut self, state: OldState, holds: Option<&SnapshotHolds>) {
+        if holds.is_some_and(|holds| holds.any_in(&state.timestamps)) {
+            self.held.push(state);
+        } else if state.is_redefined {
+            let earlier = self.deleter.take();
+            let delete = move || {
+                drop(state);
+                let _ = earlier.map(JoinHandle::join);
+            };
+            self.deleter = std::thread::Builder::new().name("stoa-delete".into()).spawn(delete).ok();
+        }
     }
 }
 
-fn is_held(state: &OldState, holds: Option<&SnapshotHolds>) -> bool {
-    holds.is_some_and(|holds| holds.any_in(&state.timestamps))
+impl Drop for OldStates {
+    /// The paths may be used again after the directory is closed.
+    fn drop(&mut self) {
+        let _ = self.deleter.take().map(JoinHandle::join);
+    }
 }
