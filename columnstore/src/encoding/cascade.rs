@@ -13,16 +13,25 @@ use super::loading::kind_of;
 use super::nulls::Nulls;
 use super::packed::PackedBlocks;
 use super::width::PACKED;
-use super::{EncodedColumn, Encoding, chunks};
+use super::{EncodedColumn, Encoding, chunks, compressed};
 use crate::Error;
 
-/// Cascades a blob of the first stage in place. Returns whether that paid; otherwise the blob is unchanged.
+/// Cascades a blob of the first stage in place. Returns whether it needs format version 5; otherwise it is unchanged.
 pub(crate) fn cascade(encoding: Encoding, ty: &DataType, rows: usize, blob: &mut Vec<u8>) -> crate::Result<bool> {
     let original = Buffer::from_vec(std::mem::take(blob));
     let cascaded = rewrite(encoding, ty, rows, &original).map_err(Error::Invalid)?;
-    let is_cascaded = cascaded.is_some();
+    let is_cascaded = cascaded.is_some() || has_short_groups(encoding, rows, &original).map_err(Error::Invalid)?;
     *blob = cascaded.unwrap_or_else(|| original.into_vec().unwrap_or_else(|shared| shared.to_vec()));
     Ok(is_cascaded)
+}
+
+fn has_short_groups(encoding: Encoding, rows: usize, blob: &Buffer) -> Result<bool, String> {
+    if !matches!(encoding, Encoding::Lz4 | Encoding::Zstd) {
+        return Ok(false);
+    }
+    let mut reader = Reader::new(blob.clone());
+    Nulls::open(&mut reader, rows)?;
+    compressed::has_short_groups(&mut reader)
 }
 
 fn rewrite(encoding: Encoding, ty: &DataType, rows: usize, blob: &Buffer) -> Result<Option<Vec<u8>>, String> {

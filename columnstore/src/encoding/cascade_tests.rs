@@ -2,17 +2,19 @@
 
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, Float64Array, Int64Array, StringViewArray};
+use arrow::array::{Array, ArrayRef, AsArray, Float64Array, Int64Array, StringViewArray, UInt32Array};
 use arrow::buffer::Buffer;
+use arrow::compute::take;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use stoa_kernels::bitpack::Affine;
 
 use super::chunks::{self, Transform};
+use super::compressed::Grouping;
 use super::layout::Reader;
 use super::packed::{self, PackedBlocks};
 use super::width::{PACKED, WORDS, width_max};
-use super::{EncodedColumn, Encoding, cascade, encode, encode_as};
+use super::{EncodedColumn, Encoding, cascade, encode, encode_as, estimate};
 
 /// Runs, a cycle, outliers and a ramp, as integers, floats and strings, with and without NULLs.
 fn columns(rows: i64) -> Vec<ArrayRef> {
@@ -126,5 +128,27 @@ fn the_documented_layout_is_read() {
         blob.extend([[0, 3, 4], [1, 0, 0]].into_iter().flat_map(plane));
         let blocks = PackedBlocks::open(&mut Reader::new(Buffer::from_vec(blob)), 3).unwrap();
         assert_eq!(blocks.read::<u64>(0, 3, None, Affine::IDENTITY), expected);
+    }
+}
+
+#[test]
+fn long_strings_are_compressed_in_short_groups() {
+    let mut rng = StdRng::seed_from_u64(4);
+    for (rows, repeats, group) in [(2500, 10, 512), (2100, 40, 128), (70, 8000, 1)] {
+        let text = |row: usize| (row % 11 != 3).then(|| format!("{:08x}é", rng.random::<u32>()).repeat(repeats + row % 3));
+        let array: ArrayRef = Arc::new((0..rows).map(text).collect::<StringViewArray>());
+        let values = Vec::from_iter(array.as_string_view().iter().map(|text| text.unwrap_or_default().as_bytes()));
+        assert_eq!(Grouping::BySize.rows(&values), group);
+        for encoding in [Encoding::Lz4, Encoding::Zstd] {
+            let mut blob = estimate::compress(&array, encoding, &values, group).unwrap().bytes;
+            assert!(cascade(encoding, array.data_type(), rows, &mut blob).unwrap(), "earlier releases cannot read it");
+            let column = open(encoding, &array, &blob).unwrap();
+            for (first, share) in [(0, 1.0), (37, 1.0), (5, 0.5), (0, 0.02)] {
+                let some = Vec::from_iter((0..(rows - first) as u32).filter(|_| rng.random_bool(share)));
+                let expected = take(&array.slice(first, rows - first), &UInt32Array::from(some.clone()), None).unwrap();
+                assert_eq!(&column.read(first, rows - first, (share < 1.0).then_some(&some[..])).unwrap(), &expected);
+            }
+            assert!((0..rows).step_by(13).all(|row| *column.value_array(row).unwrap() == *array.slice(row, 1)));
+        }
     }
 }

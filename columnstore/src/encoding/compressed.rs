@@ -1,8 +1,8 @@
-//! Strings in blocks of 1024 rows, each block compressed by itself with LZ4 or zstd: for text that a symbol table does not shrink
-//! well. Reading one row decompresses its block, which stays in the column cache unless the column is large.
+//! Strings in groups of up to 1024 rows, each group compressed by itself with LZ4 or zstd: for text that a symbol table does not shrink
+//! well. Reading one row decompresses its group, which stays in the column cache unless the column is large.
 //!
 //! ```text
-//! lz4, zstd = text-framing bytes        a group is a block of 1024 rows: one LZ4 block without size prefix, or one zstd frame
+//! lz4, zstd = text-framing bytes        a group is one LZ4 block without size prefix, or one zstd frame
 //! ```
 
 use std::cell::RefCell;
@@ -24,7 +24,9 @@ const LEVEL: i32 = 3;
 const FAST_LEVEL: i32 = 1;
 /// Their short matches are accidental. Without them, planes are about 5% smaller and take a third less time in both directions.
 const MIN_MATCH: u32 = 7;
-/// A block is cached if a column of such blocks has at most this many bytes. A scan of a larger one would displace too much.
+/// Long strings form groups of at most this many bytes on average, which decompress in about 40 microseconds.
+const GROUP_BYTES: usize = 64 << 10;
+/// A group is cached if a column of such groups has at most this many bytes. A scan of a larger one would displace too much.
 const MAX_CACHED_COLUMN: usize = 64 << 20;
 /// The limit of the initial allocation, because stored lengths may be corrupt.
 const MOST_RESERVED: usize = 4 << 20;
@@ -65,6 +67,30 @@ pub(super) enum Codec {
     Zstd,
 }
 
+/// How many rows are compressed together.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Grouping {
+    Blocks,
+    /// Fewer rows if their strings are long, which needs format version 5.
+    BySize,
+}
+
+impl Grouping {
+    /// The rows of a group of these strings.
+    pub(super) fn rows(self, values: &[&[u8]]) -> usize {
+        if self == Grouping::Blocks {
+            return PACKED;
+        }
+        let bytes: usize = values.iter().map(|value| value.len()).sum();
+        1 << (GROUP_BYTES * values.len() / bytes.max(1)).clamp(1, PACKED).ilog2()
+    }
+}
+
+/// Whether the payload at the cursor has groups of less than a block.
+pub(super) fn has_short_groups(reader: &mut Reader) -> std::result::Result<bool, String> {
+    Ok((reader.u32()? as usize) < PACKED)
+}
+
 /// A block-compressed column.
 pub(super) struct Compressed {
     codec: Codec,
@@ -82,7 +108,7 @@ impl fmt::Debug for Compressed {
     }
 }
 
-/// Compresses one block.
+/// Compresses one group.
 pub(super) fn block(codec: Codec, values: &[&[u8]]) -> Result<Vec<u8>> {
     let bytes = values.concat();
     match codec {
@@ -91,15 +117,15 @@ pub(super) fn block(codec: Codec, values: &[&[u8]]) -> Result<Vec<u8>> {
     }
 }
 
-/// Writes the payload.
-pub(super) fn write(codec: Codec, values: &[&[u8]], out: &mut Vec<u8>) -> Result<()> {
+/// Writes the payload, with groups of so many rows.
+pub(super) fn write(codec: Codec, values: &[&[u8]], group: usize, out: &mut Vec<u8>) -> Result<()> {
     let (mut bytes, mut starts) = (Vec::new(), vec![0u32]);
-    for values in values.chunks(PACKED) {
+    for values in values.chunks(group) {
         bytes.extend(block(codec, values)?);
         starts.push(u32::try_from(bytes.len()).map_err(|_| Error::Invalid("a column exceeds 4 GiB in one segment".into()))?);
     }
     let lengths: Vec<u64> = values.iter().map(|v| v.len() as u64).collect();
-    text::write(&lengths, PACKED, &starts, out);
+    text::write(&lengths, group, &starts, out);
     out.extend(bytes);
     Ok(())
 }
@@ -141,9 +167,6 @@ impl Compressed {
     pub(super) fn open(codec: Codec, reader: &mut Reader, rows: usize) -> std::result::Result<Self, String> {
         let framing = Framing::open(reader, rows)?;
         let stored = text::stored(reader)?;
-        if framing.groups() != rows.div_ceil(PACKED) {
-            return Err("compressed strings are not grouped by block".into());
-        }
         let decoded = (0..framing.groups()).map(|_| Cached::default()).collect();
         Ok(Compressed { codec, framing, stored, rows, decoded })
     }
@@ -155,50 +178,59 @@ impl Compressed {
 
     /// The string of a row.
     pub(super) fn value(&self, row: usize) -> std::result::Result<Vec<u8>, String> {
-        Ok(string(&*self.decoded(row / PACKED)?, row % PACKED).to_vec())
+        let group = self.framing.group_rows();
+        Ok(string(&*self.decoded(row / group)?, row % group).to_vec())
     }
 
     /// Reads rows.
     pub(super) fn read(&self, first_row: usize, rows: usize, selection: Option<&[u32]>) -> std::result::Result<Slices, String> {
         let count = selection.map_or(rows, <[u32]>::len);
-        let (mut bytes, mut places) = (Vec::new(), Vec::with_capacity(count));
+        let (mut bytes, mut places, mut wanted) = (Vec::new(), Vec::with_capacity(count), Vec::new());
+        let (bits, last) = (self.framing.group_rows().ilog2(), self.framing.group_rows() - 1);
         for span in spans(first_row, rows, selection) {
-            let block = self.decoded(span.block)?;
-            u32::try_from(bytes.len() + block.buffer.len()).map_err(|_| text::TOO_LONG)?;
-            if span.len() * 4 < block.places.len() {
-                span.each(|row| {
-                    places.push((bytes.len() as u32, block.places[row].1));
-                    bytes.extend_from_slice(string(&block, row));
-                });
-                continue;
+            span.positions(&mut wanted);
+            let mut rest = &wanted[..];
+            while let Some(first) = rest.first() {
+                let own;
+                (own, rest) = rest.split_at(rest.partition_point(|row| row >> bits == first >> bits));
+                let group = self.decoded((span.block * PACKED + *first as usize) >> bits)?;
+                u32::try_from(bytes.len() + group.buffer.len()).map_err(|_| text::TOO_LONG)?;
+                let own_rows = own.iter().map(|row| *row as usize & last);
+                if own.len() * 4 < group.places.len() {
+                    for row in own_rows {
+                        places.push((bytes.len() as u32, group.places[row].1));
+                        bytes.extend_from_slice(string(&group, row));
+                    }
+                    continue;
+                }
+                let (start, known) = (bytes.len() as u32, &group.places[..]);
+                places.extend(own_rows.map(move |row| (start + known[row].0, known[row].1)));
+                if own.len() == count {
+                    return Ok(Slices { buffer: group.buffer.clone(), places });
+                }
+                if bytes.is_empty() {
+                    bytes.reserve(MOST_RESERVED.min(group.buffer.len() * (count / own.len() + 1)));
+                }
+                bytes.extend_from_slice(&group.buffer);
             }
-            let (start, own) = (bytes.len() as u32, &block.places[..]);
-            span.extend(&mut places, move |row| (start + own[row].0, own[row].1));
-            if span.len() == count {
-                return Ok(Slices { buffer: block.buffer.clone(), places });
-            }
-            if bytes.is_empty() {
-                bytes.reserve(MOST_RESERVED.min(block.buffer.len() * (count / span.len() + 1)));
-            }
-            bytes.extend_from_slice(&block.buffer);
         }
         Ok(Slices { buffer: Buffer::from_vec(bytes), places })
     }
 
-    /// All strings of a block.
-    fn decoded(&self, block: usize) -> std::result::Result<Arc<Slices>, String> {
-        if let Some(known) = self.decoded[block].get() {
+    /// All strings of a group.
+    fn decoded(&self, group: usize) -> std::result::Result<Arc<Slices>, String> {
+        if let Some(known) = self.decoded[group].get() {
             return Ok(known);
         }
-        let first = block * PACKED;
-        let strings = self.framing.decode(&self.codec, &self.stored, first, PACKED.min(self.rows - first), None)?;
+        let (first, rows) = (group * self.framing.group_rows(), self.framing.group_rows());
+        let strings = self.framing.decode(&self.codec, &self.stored, first, rows.min(self.rows - first), None)?;
         let bytes = strings.buffer.capacity() + size_of_val(&strings.places[..]);
         let is_cached = bytes <= MOST_RESERVED.min(MAX_CACHED_COLUMN / self.decoded.len());
-        Ok(if is_cached { self.decoded[block].insert(strings, bytes, &Group::default()) } else { Arc::new(strings) })
+        Ok(if is_cached { self.decoded[group].insert(strings, bytes, &Group::default()) } else { Arc::new(strings) })
     }
 }
 
-fn string(block: &Slices, row: usize) -> &[u8] {
-    let (at, length) = block.places[row];
-    &block.buffer[at as usize..][..length as usize]
+fn string(group: &Slices, row: usize) -> &[u8] {
+    let (at, length) = group.places[row];
+    &group.buffer[at as usize..][..length as usize]
 }

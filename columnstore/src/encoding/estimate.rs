@@ -7,7 +7,7 @@ use arrow::array::{Array, ArrayRef, AsArray};
 use arrow::datatypes::Float64Type;
 use hashbrown::HashSet;
 
-use super::compressed::{self, Codec};
+use super::compressed::{self, Codec, Grouping};
 use super::condition::Kind;
 use super::nulls::Nulls;
 use super::residual::Residuals;
@@ -71,6 +71,15 @@ fn kind_of(array: &ArrayRef) -> Result<Kind> {
 
 /// Encodes with the best encoding.
 pub(super) fn encode(array: &ArrayRef) -> Result<Encoded> {
+    encode_grouped(array, Grouping::Blocks)
+}
+
+/// The same for a blob that goes on to [`super::cascade`], and so may need format version 5.
+pub(crate) fn encode_for_cascade(array: &ArrayRef) -> Result<Encoded> {
+    encode_grouped(array, Grouping::BySize)
+}
+
+fn encode_grouped(array: &ArrayRef, grouping: Grouping) -> Result<Encoded> {
     let kind = kind_of(array)?;
     if array.null_count() == array.len() {
         return blob(array, Encoding::Constant, |out| constant::write(array, 0, out));
@@ -80,7 +89,7 @@ pub(super) fn encode(array: &ArrayRef) -> Result<Encoded> {
         Kind::Nested => encode_as(Encoding::Nested, array)?,
         Kind::Int { .. } => integers(array)?,
         Kind::Float32 | Kind::Float64 => floats(array, kind)?,
-        Kind::Utf8 | Kind::Binary => texts(array)?,
+        Kind::Utf8 | Kind::Binary => texts(array, grouping)?,
     };
     match encoded {
         Some(encoded) => Ok(encoded),
@@ -158,13 +167,15 @@ pub(super) fn encode_as(encoding: Encoding, array: &ArrayRef) -> Result<Option<E
             let Some(values) = strings(array) else { return Ok(None) };
             blob(array, encoding, |out| fsst::write(&values, &fsst::train(&values), out)).map(Some)
         }
-        Encoding::Lz4 | Encoding::Zstd => {
-            let Some(values) = strings(array) else { return Ok(None) };
-            let codec = if encoding == Encoding::Lz4 { Codec::Lz4 } else { Codec::Zstd };
-            blob(array, encoding, |out| compressed::write(codec, &values, out)).map(Some)
-        }
+        Encoding::Lz4 | Encoding::Zstd => strings(array).map(|values| compress(array, encoding, &values, PACKED)).transpose(),
         Encoding::RunLength | Encoding::Dictionary | Encoding::Nested | Encoding::Struct | Encoding::Shredded => Ok(None),
     }
+}
+
+/// Encodes the [`strings`] of an array with LZ4 or zstd, in groups of so many rows.
+pub(super) fn compress(array: &ArrayRef, encoding: Encoding, values: &[&[u8]], group: usize) -> Result<Encoded> {
+    let codec = if encoding == Encoding::Lz4 { Codec::Lz4 } else { Codec::Zstd };
+    blob(array, encoding, |out| compressed::write(codec, values, group, out))
 }
 
 /// Encodes a column whose values are all equal.
@@ -382,13 +393,20 @@ struct Sample<'a> {
     /// The bytes of all strings of the column, and of their lengths.
     total: usize,
     framing: usize,
+    /// The rows that are compressed together.
+    group: usize,
 }
 
 impl<'a> Sample<'a> {
-    fn of(values: &'a [&'a [u8]]) -> Sample<'a> {
+    fn of(values: &'a [&'a [u8]], grouping: Grouping) -> Sample<'a> {
         let lengths: Vec<u64> = values.iter().map(|v| v.len() as u64).collect();
         let blocks = values.chunks(PACKED).step_by(values.len().div_ceil(PACKED).div_ceil(4)).collect();
-        Sample { blocks, total: lengths.iter().sum::<u64>() as usize, framing: packed::size(&lengths, true) }
+        Sample {
+            blocks,
+            total: lengths.iter().sum::<u64>() as usize,
+            framing: packed::size(&lengths, true),
+            group: grouping.rows(values),
+        }
     }
 
     fn sum(&self, size: impl Fn(&[u8]) -> usize) -> usize {
@@ -409,7 +427,8 @@ impl<'a> Sample<'a> {
     }
 
     fn compressed_size(&self, codec: Codec) -> Result<usize> {
-        let sizes = self.blocks.iter().map(|block| Ok(compressed::block(codec, block)?.len()));
+        let groups = self.blocks.iter().flat_map(|block| block.chunks(self.group));
+        let sizes = groups.map(|group| Ok(compressed::block(codec, group)?.len()));
         Ok(self.extrapolate(sizes.sum::<Result<usize>>()?))
     }
 }
@@ -417,7 +436,7 @@ impl<'a> Sample<'a> {
 /// The strings of a dictionary with zstd, if that pays against `rival` bytes. Entries of this encoding need format version 5.
 pub(super) fn compress_entries(array: &ArrayRef, rival: usize) -> Result<Option<Encoded>> {
     let Some(values) = strings(array) else { return Ok(None) };
-    let (sample, pays) = (Sample::of(&values), |bytes: usize| expansion_pays(bytes, values.len(), rival));
+    let (sample, pays) = (Sample::of(&values, Grouping::Blocks), |bytes: usize| expansion_pays(bytes, values.len(), rival));
     if !sample.has_small_blocks() || !pays(sample.compressed_size(Codec::Zstd)?) {
         return Ok(None);
     }
@@ -432,13 +451,13 @@ fn distinct_texts(array: &ArrayRef, values: &[&[u8]]) -> Result<Option<dictionar
     Ok(if texts_repeat(values) { dictionary::distinct_strings(values, limit) } else { None })
 }
 
-fn texts(array: &ArrayRef) -> Result<Option<Encoded>> {
+fn texts(array: &ArrayRef, grouping: Grouping) -> Result<Option<Encoded>> {
     let Some(values) = strings(array) else { return Ok(None) };
     let distinct = distinct_texts(array, &values)?;
     if distinct.as_ref().is_some_and(|distinct| distinct.rows.len() == 1) {
         return constant_blob(array).map(Some);
     }
-    let sample = Sample::of(&values);
+    let sample = Sample::of(&values, grouping);
     let plain_size = sample.total + sample.framing;
     let is_bulky = sample.total >= BULKY && sample.total >= values.len() * 32;
     let compressor = LazyCell::new(|| fsst::train(&values));
@@ -469,6 +488,7 @@ fn texts(array: &ArrayRef) -> Result<Option<Encoded>> {
     }
     match candidates.best() {
         Some(Encoding::Fsst) => blob(array, Encoding::Fsst, |out| fsst::write(&values, &compressor, out)).map(Some),
+        Some(encoding @ (Encoding::Lz4 | Encoding::Zstd)) => compress(array, encoding, &values, sample.group).map(Some),
         Some(encoding) => encode_as(encoding, array),
         None => Ok(None),
     }

@@ -72,7 +72,7 @@ use body::{Body, FilterPlan};
 pub(crate) use cascade::cascade;
 pub use codes::{CodeMapping, PackedCodes};
 use condition::{Condition, Kind};
-pub(crate) use estimate::{encode_plain, encode_uuids, encode_validity};
+pub(crate) use estimate::{encode_for_cascade, encode_plain, encode_uuids, encode_validity};
 use loading::{Loading, Used};
 use nulls::Nulls;
 pub use pairs::{PairFilter, Relation};

@@ -111,6 +111,11 @@ impl Framing {
         &self.lengths
     }
 
+    /// The rows of a group: a power of two.
+    pub(super) fn group_rows(&self) -> usize {
+        self.group
+    }
+
     /// The number of groups.
     pub(super) fn groups(&self) -> usize {
         self.rows.div_ceil(self.group)

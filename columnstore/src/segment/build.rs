@@ -19,7 +19,9 @@ use crate::Result;
 use crate::definition::{BitmapIndex, ColumnDef};
 use crate::disk::{Disk, DiskFile};
 use crate::encoding::shredded::{Child, shred};
-use crate::encoding::{Encoded, EncodedColumn, Encoding, cascade, encode, encode_plain, encode_uuids, encode_validity};
+use crate::encoding::{
+    Encoded, EncodedColumn, Encoding, cascade, encode, encode_for_cascade, encode_plain, encode_uuids, encode_validity,
+};
 use crate::index::bitmap_index::{AUTO_ROWS, AUTO_VALUES, DECLARED_VALUES, build as build_index, estimate_bytes};
 use crate::index::collated::CollatedSummary;
 use crate::index::sketch::Sketch;
@@ -45,6 +47,19 @@ pub(crate) struct SegmentFormat {
     pub(crate) always_shred: bool,
     /// Binary columns are not compressed, because they hold sketches, which are dense already.
     pub(crate) plain_binary: bool,
+}
+
+/// The first stage of encoding.
+type Encoder = fn(&ArrayRef) -> Result<Encoded>;
+
+impl SegmentFormat {
+    fn cascades(self, rows: usize) -> bool {
+        self.version >= VERSION_5 && rows >= MIN_CASCADED_ROWS
+    }
+
+    fn encoder(self, rows: usize) -> Encoder {
+        if self.cascades(rows) { encode_for_cascade } else { encode }
+    }
 }
 
 /// A segment file that is written but may not be on disk yet.
@@ -90,7 +105,7 @@ pub(crate) fn build_segment(
 fn cascaded(mut column: BuiltColumn, format: SegmentFormat) -> Result<BuiltColumn> {
     let (footer, data) = (&mut column.footer, &mut column.data);
     let rows = footer.zone.rows as usize;
-    if format.version >= VERSION_5 && rows >= MIN_CASCADED_ROWS {
+    if format.cascades(rows) {
         stoa_scheduler::checkpoint();
         footer.is_cascaded = cascade(footer.encoding, &footer.ty, rows, data)?;
         column.children = column.children.into_iter().map(|child| cascaded(child, format)).collect::<Result<_>>()?;
@@ -138,11 +153,11 @@ fn build_column(definition: &ColumnDef, column: &ArrayRef, format: SegmentFormat
     }
     if format.version >= NATIVE_VERSION
         && definition.is_json()
-        && let Some(shredded) = build_shredded(column, definition.bitmap_index, format.always_shred)?
+        && let Some(shredded) = build_shredded(column, definition.bitmap_index, format)?
     {
         return Ok(shredded);
     }
-    let mut built = build_values(column, definition.bitmap_index)?;
+    let mut built = build_values(column, definition.bitmap_index, format.encoder(column.len()))?;
     if format.version >= VERSION_5
         && let Some((strings, collation)) = column.as_string_view_opt().zip(definition.collation())
     {
@@ -153,8 +168,8 @@ fn build_column(definition: &ColumnDef, column: &ArrayRef, format: SegmentFormat
 }
 
 /// Builds a JSON column whose frequent paths are child columns; `None` if text suits it better.
-fn build_shredded(column: &ArrayRef, index: BitmapIndex, always: bool) -> Result<Option<BuiltColumn>> {
-    let count = column.len() - column.null_count();
+fn build_shredded(column: &ArrayRef, index: BitmapIndex, format: SegmentFormat) -> Result<Option<BuiltColumn>> {
+    let (count, always) = (column.len() - column.null_count(), format.always_shred);
     let Some(documents) = column.as_string_view_opt().filter(|_| always || count >= MIN_SHREDDED_ROWS) else { return Ok(None) };
     let parent = build_leaf(column, index, |column| encode_validity(Encoding::Shredded, column))?;
     if !always && parent.footer.distinct * DOCUMENT_REPEATS <= count as u64 {
@@ -162,6 +177,7 @@ fn build_shredded(column: &ArrayRef, index: BitmapIndex, always: bool) -> Result
     }
     let Some(children) = shred(documents)? else { return Ok(None) };
     let build = |Child { values, is_typed }| {
+        let encode = format.encoder(values.len());
         let mut child =
             if is_typed { build_leaf(&values, index, encode)? } else { build_parent(&values, encode(&values)?, vec![]) };
         // The paths of different segments are unrelated, so their sketches are never merged.
@@ -173,11 +189,11 @@ fn build_shredded(column: &ArrayRef, index: BitmapIndex, always: bool) -> Result
 }
 
 /// Builds a column with the best encoding. The fields of a struct become child columns.
-pub(super) fn build_values(column: &ArrayRef, index: BitmapIndex) -> Result<BuiltColumn> {
+fn build_values(column: &ArrayRef, index: BitmapIndex, encode: Encoder) -> Result<BuiltColumn> {
     if !matches!(column.data_type(), DataType::Struct(_)) {
         return build_leaf(column, index, encode);
     }
-    let fields = Parts::of(column)?.children.iter().map(|field| build_values(field, index)).collect::<Result<_>>()?;
+    let fields = Parts::of(column)?.children.iter().map(|field| build_values(field, index, encode)).collect::<Result<_>>()?;
     Ok(build_parent(column, encode_validity(Encoding::Struct, column)?, fields))
 }
 
@@ -186,7 +202,7 @@ pub(super) fn build_parent(column: &ArrayRef, encoded: Encoded, children: Vec<Bu
     BuiltColumn { children, ..built(column, summarize_unordered(column), encoded, Vec::new()) }
 }
 
-fn build_leaf(column: &ArrayRef, index: BitmapIndex, encode: fn(&ArrayRef) -> Result<Encoded>) -> Result<BuiltColumn> {
+fn build_leaf(column: &ArrayRef, index: BitmapIndex, encode: Encoder) -> Result<BuiltColumn> {
     let rows = column.len();
     let most_codes = match index {
         BitmapIndex::Declared => DECLARED_VALUES,
