@@ -212,11 +212,11 @@ impl Search {
         Some(found)
     }
 
-    /// The first position at or after `from` whose key is not below a bound.
+    /// The first position at or after `from` whose key is not below a bound. It is usually close to a `from` other than 0.
     pub fn seek(&mut self, bound: &[u8], from: usize, key_of: KeyOf<'_>) -> Option<usize> {
         let (rows, words) = (self.shape.rows, sample(bound));
         let samples = from.div_ceil(SAMPLE_ROWS)..rows.div_ceil(SAMPLE_ROWS);
-        let next = first_failing(samples, |number| {
+        let next = first_failing(samples, from > 0, |number| {
             for (at, wanted) in words[..self.shape.width].iter().enumerate() {
                 let word = self.samples.word(FIRST_SAMPLE + number * self.shape.width + at).ok();
                 self.is_damaged |= word.is_none();
@@ -226,7 +226,8 @@ impl Search {
             }
             self.is_below(number * SAMPLE_ROWS, bound, key_of)
         })? * SAMPLE_ROWS;
-        first_failing(from.max(next.saturating_sub(SAMPLE_ROWS - 1))..rows.min(next), |at| self.is_below(at, bound, key_of))
+        let first = from.max(next.saturating_sub(SAMPLE_ROWS - 1));
+        first_failing(first..rows.min(next), first == from && from > 0, |at| self.is_below(at, bound, key_of))
     }
 
     pub fn is_below(&mut self, position: usize, bound: &[u8], key_of: KeyOf<'_>) -> Option<bool> {
@@ -236,12 +237,12 @@ impl Search {
     }
 }
 
-/// Bisects a range. Its first two elements are tried first, because the end of a key range is usually close to its start.
-fn first_failing(mut range: Range<usize>, mut holds: impl FnMut(usize) -> Option<bool>) -> Option<usize> {
-    let (first, mut at) = (range.start, range.start);
+/// Bisects a range. If the result `is_near` its start, the first two elements are tried first.
+fn first_failing(mut range: Range<usize>, is_near: bool, mut holds: impl FnMut(usize) -> Option<bool>) -> Option<usize> {
+    let near = range.start + if is_near { 2 } else { 0 };
     while !range.is_empty() {
+        let at = if range.start < near { range.start } else { range.start.midpoint(range.end) };
         range = if holds(at)? { at + 1..range.end } else { range.start..at };
-        at = if at == first { at + 1 } else { range.start.midpoint(range.end) };
     }
     Some(range.start)
 }
