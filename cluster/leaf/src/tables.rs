@@ -119,8 +119,8 @@ impl Tables {
         let names: Vec<String> = if names.is_empty() { some.flat_map(Source::names).collect() } else { names.to_vec() };
         let summary = |name: String| {
             let table = self.table(&name).ok()?;
-            let statistics = stoa_exec::table_statistics(&table);
             let sketches = table.coarse_sketches().iter().map(|sketch| sketch.0.clone()).collect();
+            let statistics = stoa_exec::table_statistics(&table);
             Some(TableSummary { name, bytes: table.bytes_on_disk(), statistics, sketches })
         };
         names.into_iter().filter_map(summary).collect()

@@ -211,12 +211,17 @@ impl Table {
         self.statistics.estimates.get_or_init(|| self.all_merged().map(|all| ColumnStatistics { sketch: None, ..all }).collect())
     }
 
-    /// The sketches of all columns, in the form that leaves exchange.
+    /// The sketches of all columns, in the form that leaves exchange. The same pass yields the [`Table::estimates`].
     #[doc(hidden)]
     #[must_use]
     pub fn coarse_sketches(&self) -> &[CoarseSketch] {
-        let coarse = |column: ColumnStatistics| column.sketch.as_ref().map(Sketch::coarse).unwrap_or_default();
-        self.statistics.coarse_sketches.get_or_init(|| self.all_merged().map(coarse).collect())
+        self.statistics.coarse_sketches.get_or_init(|| {
+            let split =
+                |mut column: ColumnStatistics| (column.sketch.take().as_ref().map(Sketch::coarse).unwrap_or_default(), column);
+            let (sketches, estimates): (Vec<_>, Vec<_>) = self.all_merged().map(split).unzip();
+            let _ = self.statistics.estimates.set(estimates.into());
+            sketches.into()
+        })
     }
 
     fn all_merged(&self) -> impl Iterator<Item = ColumnStatistics> {
