@@ -64,6 +64,12 @@ pub(crate) enum Probes {
 }
 
 impl Probes {
+    /// The largest range of keys for which a run-time filter is a bitmap.
+    pub(super) fn most_filter_bits(self, rows: u32) -> u64 {
+        let worthwhile = if self == Probes::Few { self.most_dense_codes(rows) } else { u64::MAX };
+        worthwhile.min(super::runtime_filter::MOST_BITS)
+    }
+
     /// The largest range of packed codes that counts as dense.
     pub(super) fn most_dense_codes(self, rows: u32) -> u64 {
         let anyway = if self == Probes::Few { DENSE_CODES_FOR_FEW_PROBES } else { DENSE_CODES_ANYWAY };

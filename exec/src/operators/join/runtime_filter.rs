@@ -254,9 +254,8 @@ fn key_set(arrays: &[ArrayRef], probes: Probes) -> Option<KeySet> {
         return Some(no_keys());
     };
     let rows: usize = all.iter().map(|integers| integers.values.len()).sum();
-    let most = if probes == Probes::Few { probes.most_dense_codes(rows as u32).min(MOST_BITS) } else { MOST_BITS };
     let mut keys = match max.abs_diff(min) {
-        range if range < most => GrowingKeys::new(Some(min), range as usize / 64 + 1),
+        range if range < probes.most_filter_bits(rows as u32) => GrowingKeys::new(Some(min), range as usize / 64 + 1),
         _ => GrowingKeys::new(None, (rows * BLOOM_BITS / 64).next_power_of_two()),
     };
     all.iter().try_for_each(|integers| keys.add_within(integers, (min, max)))?;
