@@ -7,6 +7,7 @@ use stoa_columnstore::encoding::{PairFilter, Relation};
 use stoa_columnstore::{Encoding, FilterCounters, Predicate, PreparedFilter, Result, Segment, Table};
 use stoa_plan::{BinaryOp, DataType, Expr, Scan, ScanColumn, UnaryOp};
 
+use super::piece::Pins;
 use super::{Paths, ScanInput, only_column};
 use crate::expression::{in_sql_order, native_predicate};
 
@@ -147,14 +148,14 @@ impl Compound {
 
 impl PreparedCompound {
     /// Clears the bits of the rows for which the condition is not true.
-    pub fn apply(&self, segment: &Segment, first_row: usize, rows: usize, mask: &mut [u64]) -> Result<()> {
+    pub fn apply(&self, segment: &Segment, pins: &Pins, first_row: usize, rows: usize, mask: &mut [u64]) -> Result<()> {
         match self {
-            Tree::All(parts) => parts.iter().try_for_each(|part| part.apply(segment, first_row, rows, mask)),
+            Tree::All(parts) => parts.iter().try_for_each(|part| part.apply(segment, pins, first_row, rows, mask)),
             Tree::Any(parts) => {
                 let (mut failed, mut passed) = (mask.to_vec(), Vec::new());
                 for part in parts {
                     passed.clone_from(&failed);
-                    part.apply(segment, first_row, rows, &mut passed)?;
+                    part.apply(segment, pins, first_row, rows, &mut passed)?;
                     remove(&mut failed, &passed);
                 }
                 remove(mask, &failed);
@@ -162,10 +163,11 @@ impl PreparedCompound {
             }
             Tree::Leaf(ordinal, filter) => {
                 // A block that one leaf skips is not skipped by the scan.
-                segment.pin(*ordinal)?.filter_prepared(filter, first_row, rows, mask, &mut FilterCounters::default())
+                pins.column(segment, *ordinal)?.filter_prepared(filter, first_row, rows, mask, &mut FilterCounters::default())
             }
             Tree::Pair([left, right], filter) => {
-                filter.apply([segment.pin(*left)?.encoded(), segment.pin(*right)?.encoded()], first_row, rows, mask)
+                let (left, right) = (pins.column(segment, *left)?, pins.column(segment, *right)?);
+                filter.apply([left.encoded(), right.encoded()], first_row, rows, mask)
             }
         }
     }

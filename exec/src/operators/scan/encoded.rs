@@ -5,12 +5,14 @@ use std::sync::Arc;
 use stoa_columnstore::{Column, Segment};
 use stoa_plan::ROW_ADDRESS;
 
+use super::piece::Pins;
 use super::{ScanSource, ScanState};
 use crate::Result;
 
 /// Some blocks of a segment, and their rows that pass the scan's filters.
 pub(crate) struct EncodedMorsel<'a> {
     segment: &'a Segment,
+    pins: &'a Pins,
     ordinals: &'a [usize],
     /// Identifies the segment within the scan.
     pub segment_number: usize,
@@ -29,8 +31,7 @@ impl EncodedMorsel<'_> {
 
     /// The output columns of the scan.
     pub fn columns(&self) -> Result<Vec<Arc<Column>>> {
-        let segment = self.segment;
-        self.ordinals.iter().map(|ordinal| Ok(segment.pin(*ordinal)?)).collect()
+        self.ordinals.iter().map(|ordinal| Ok(self.pins.column(self.segment, *ordinal)?.into_owned())).collect()
     }
 }
 
@@ -42,6 +43,7 @@ impl ScanSource {
             state.morsel.filter(|morsel| self.is_decided(morsel) && self.top.is_none() && self.outputs.iter().all(is_stored))?;
         Some(EncodedMorsel {
             segment: &self.segments[morsel.segment].scanned.segment,
+            pins: &state.pins,
             ordinals: &self.outputs,
             segment_number: morsel.segment,
             first_row: morsel.first_row,

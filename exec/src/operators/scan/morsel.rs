@@ -34,7 +34,6 @@ pub(crate) struct ScanState {
     pub(super) morsel: Option<Morsel>,
     /// The segment of a morsel that is not finished.
     pub(super) entered: Option<usize>,
-    /// Empty outside of such a morsel.
     pub(super) pins: Pins,
     pub(super) mask: Vec<u64>,
     /// Instead of `morsel` and `mask`, a morsel with the rows of its segment that are yet to be read.
@@ -64,7 +63,7 @@ impl ScanSource {
             measured: vec![Measured::default(); self.predicates.len() + self.paths.filter_count() + self.compounds.len()],
             morsel: None,
             entered: None,
-            pins: Vec::new(),
+            pins: Pins::default(),
             mask: Vec::new(),
             listed: None,
             done: 0,
@@ -201,10 +200,10 @@ impl ScanSource {
             let started = (self.morsels.len() > 1).then(Instant::now);
             let evaluated = blocks.blocks_evaluated + blocks.bitmap_index_used;
             if let Some(predicate) = self.predicates.get(i) {
-                let column = segment.pin(predicate.ordinal)?;
+                let column = state.pins.column(segment, predicate.ordinal)?;
                 column.filter_prepared(&prepared.open[slot].1, morsel.first_row, morsel.rows, &mut state.mask, &mut blocks)?;
             } else if i >= first_compound {
-                prepared.compounds[slot].1.apply(segment, morsel.first_row, morsel.rows, &mut state.mask)?;
+                prepared.compounds[slot].1.apply(segment, &state.pins, morsel.first_row, morsel.rows, &mut state.mask)?;
                 blocks.blocks_evaluated += morsel.rows.div_ceil(BLOCK_ROWS) as u64;
             } else {
                 let (paths, rows) = (&prepared.paths, (morsel.first_row, morsel.rows));

@@ -1,12 +1,13 @@
 //! Reads the columns of some blocks of a segment.
 
+use std::borrow::Cow;
 use std::cell::{OnceCell, RefCell};
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, UInt64Array};
 use stoa_columnstore::encoding::Selection;
 use stoa_columnstore::encoding::shredded::RowSpan;
-use stoa_columnstore::{Column, Scanned};
+use stoa_columnstore::{Column, Scanned, Segment};
 use stoa_plan::ROW_ADDRESS;
 
 use super::paths::{Paths, SegmentPaths};
@@ -30,8 +31,32 @@ pub(super) struct Piece<'a> {
     pub decoded: RefCell<Vec<Decoded>>,
 }
 
-/// The columns that the batches of a morsel read, by ordinal. Workers that pinned them per batch would contend for their locks.
-pub(super) type Pins = Vec<OnceCell<Arc<Column>>>;
+/// The columns that a worker has used in its current segment. Workers that pinned them for each use would contend for their locks.
+#[derive(Default)]
+pub(super) struct Pins {
+    segment: usize,
+    /// By ordinal. Empty in a scan of one morsel.
+    columns: Vec<OnceCell<Arc<Column>>>,
+}
+
+impl Pins {
+    /// Releases the columns of another segment.
+    pub fn enter(&mut self, segment: usize, columns: usize) {
+        if std::mem::replace(&mut self.segment, segment) != segment {
+            self.columns.clear();
+        }
+        self.columns.resize(columns, OnceCell::new());
+    }
+
+    /// A column of the segment that was entered last.
+    pub fn column(&self, segment: &Segment, ordinal: usize) -> stoa_columnstore::Result<Cow<'_, Arc<Column>>> {
+        let Some(pin) = self.columns.get(ordinal) else { return segment.pin(ordinal).map(Cow::Owned) };
+        Ok(Cow::Borrowed(match pin.get() {
+            Some(column) => column,
+            None => segment.pin(ordinal).map(|column| pin.get_or_init(|| column))?,
+        }))
+    }
+}
 
 pub(super) struct Decoded {
     ordinal: usize,
@@ -75,12 +100,9 @@ impl Piece<'_> {
         }
         let mut decoded = self.decoded.borrow_mut();
         let Some(known) = decoded.iter().find(|known| known.ordinal == ordinal) else {
-            let own = OnceCell::new();
-            let pin = self.pins.and_then(|pins| pins.get(ordinal)).unwrap_or(&own);
-            let column = match pin.get() {
-                Some(column) => column.encoded(),
-                None => self.scanned.segment.pin(ordinal).map(|column| pin.get_or_init(|| column).encoded())?,
-            };
+            let none = Pins::default();
+            let pinned = self.pins.unwrap_or(&none).column(&self.scanned.segment, ordinal)?;
+            let column = pinned.encoded();
             let values = match self.passed.filter(|passed| selection.is_some_and(|rows| rows.len() == passed.rows().len())) {
                 Some(passed) => column.read_selected(self.first_row, self.rows, passed)?,
                 None => column.read(self.first_row, self.rows, selection)?,

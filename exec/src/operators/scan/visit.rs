@@ -1,7 +1,6 @@
 //! The state of a scan in one segment. It is released after the segment's last morsel, so that memory does not grow with the table.
 
 use std::borrow::Cow;
-use std::cell::OnceCell;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -71,14 +70,13 @@ impl ScanSource {
             let source = &self.segments[segment];
             let _ = source.prepared.active.read().hold.get_or_init(|| source.scanned.segment.hold());
             state.entered = Some(segment);
-            state.pins.resize(self.table.def.columns.len(), OnceCell::new());
+            state.pins.enter(segment, self.table.def.columns.len());
         }
     }
 
     /// Finishes the worker's morsel.
     pub(super) fn leave(&self, state: &mut ScanState) {
         let Some(segment) = state.entered.take() else { return };
-        state.pins.clear();
         let unfinished = self.unfinished.get_or_init(|| {
             let mut counts = vec![0; self.segments.len()];
             self.morsels.iter().for_each(|morsel| counts[morsel.segment] += 1);
