@@ -95,7 +95,8 @@ impl Shape {
     fn beginning(source: Source<'_>, words: &[&str]) -> Shape {
         let Source { text, dialect, .. } = source;
         let whole = || Shape { key: text.to_owned(), dialect, is_whole: true, ..Shape::default() };
-        let mut reader = Reader { text, at: 0, copied: 0, is_insert: false, shape: Shape { dialect, ..Shape::default() } };
+        let mut reader =
+            Reader { text, at: 0, copied: 0, is_insert: false, first_list: None, shape: Shape { dialect, ..Shape::default() } };
         if text.len() <= MAX_TEXT && reader.read(words).is_some() { reader.shape } else { whole() }
     }
 
@@ -176,6 +177,8 @@ struct Reader<'a> {
     copied: usize,
     /// In a query, the spelling of a VALUES list can name a column.
     is_insert: bool,
+    /// Where in the key the first list of literals may begin.
+    first_list: Option<usize>,
     shape: Shape,
 }
 
@@ -193,8 +196,8 @@ impl Reader<'_> {
             self.is_within_limits().then_some(())?;
         }
         self.shape.key.push_str(self.text[self.copied..].trim_ascii_end());
-        if self.shape.cells == 0 && self.shape.literals.len() > 1 {
-            self.shape.fold_list();
+        if let Some(from) = self.first_list.filter(|_| self.shape.cells == 0) {
+            self.shape.fold_list(from);
         }
         Some(())
     }
@@ -247,6 +250,9 @@ impl Reader<'_> {
     /// Adds a literal that began at `start`, and has its token at `place`.
     fn add(&mut self, value: Literal, start: usize, place: usize) {
         self.shape.key.push_str(&self.text[self.copied..start]);
+        if self.first_list.is_none() && list::opens_list(&self.shape.key) {
+            self.first_list = Some(self.shape.key.len() - 1);
+        }
         self.shape.key.push(LITERAL);
         self.copied = self.at;
         self.shape.literals.push(value);

@@ -6,9 +6,11 @@ use super::{LITERAL, MAX_LITERALS, Shape, in_word};
 const LENGTH_FACTOR: usize = 4;
 
 impl Shape {
-    /// Replaces all but two items of the list in the key.
-    pub(super) fn fold_list(&mut self) {
-        let Some((start, separator, length)) = find(&self.key).filter(|(.., length)| *length <= MAX_LITERALS) else { return };
+    /// Replaces all but two items of the list in the key, which begins at or after `from`.
+    pub(super) fn fold_list(&mut self, from: usize) {
+        let Some((start, separator, length)) = find(&self.key, from).filter(|(.., length)| *length <= MAX_LITERALS) else {
+            return;
+        };
         // A quoted name can contain the mark of a literal.
         if self.key.matches(LITERAL).count() != self.literals.len() {
             return;
@@ -21,11 +23,16 @@ impl Shape {
     }
 }
 
+/// Whether a text ends with `IN (`.
+pub(super) fn opens_list(text: &str) -> bool {
+    let before = text.strip_suffix('(').map(|before| before.as_bytes().trim_ascii_end());
+    matches!(before, Some([.., other, b'I' | b'i', b'N' | b'n']) if !in_word(*other))
+}
+
 /// The position of the first item in a key, the bytes between two items, and the number of items.
-fn find(key: &str) -> Option<(usize, usize, usize)> {
-    key.match_indices("(\u{1},").find_map(|(open, _)| {
-        let before = key.as_bytes()[..open].trim_ascii_end();
-        matches!(before, [.., other, b'I' | b'i', b'N' | b'n'] if !in_word(*other)).then_some(())?;
+fn find(key: &str, from: usize) -> Option<(usize, usize, usize)> {
+    key.get(from..)?.match_indices("(\u{1},").map(|(at, _)| from + at).find_map(|open| {
+        opens_list(&key[..=open]).then_some(())?;
         let items = &key.as_bytes()[open + 2..];
         let item: &[u8] = if items.starts_with(b", ") { b", \x01" } else { b",\x01" };
         let more = items.chunks(item.len()).take_while(|own| *own == item).count();

@@ -19,7 +19,8 @@ impl Reader<'_> {
     /// Reads the rows, or nothing if they are not constant.
     pub(super) fn values(&mut self) {
         let start = self.at;
-        let mut rows = Reader { text: self.text, at: start, copied: start, is_insert: false, shape: Shape::default() };
+        let mut rows =
+            Reader { text: self.text, at: start, copied: start, is_insert: false, first_list: None, shape: Shape::default() };
         // Without a cell, nothing would tell the number of rows.
         let Some(Layout { width, calls }) = rows.rows().filter(|layout| layout.calls.len() < layout.width) else { return };
         let mut key = std::mem::take(&mut self.shape.key) + &self.text[self.copied..start] + "(";
