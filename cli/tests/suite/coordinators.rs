@@ -171,19 +171,20 @@ fn the_leader_sends_rows_back() {
     // The database is dropped while a leaf is away, which has its partitions still when it is back.
     kill(&cluster, 3);
     cluster.ok("DROP DATABASE gone PURGE");
+    // Under its own name the leader would delete them by itself, because the database has a tombstone.
+    let databases = cluster.path().join("leaf2/databases");
+    fs::rename(databases.join("gone"), databases.join("stray")).unwrap();
     cluster.start_again();
     let port = leaf.rsplit_once(':').unwrap().1;
-    let orphans = || {
-        let listed = ok(&cluster, follower, "EXPLAIN CLEAR ORPHAN DATABASES");
-        listed.lines().filter(|line| line.contains(&format!(",{port},gone_")) && line.contains("to be removed")).count()
-    };
-    wait_until("the orphans are listed", || satisfies(orphans(), |count| *count == 2));
-    // The leader may delete them by itself first, because the database has a tombstone.
-    wait_until("the orphans are removed", || {
-        let listed = ok(&cluster, follower, "CLEAR ORPHAN DATABASES");
+    let orphans = |statement: &str, status: &str| {
+        let listed = ok(&cluster, follower, statement);
         assert!(listed.starts_with("Host,Port,Database_Name,Bytes,Status\n"), "{listed}");
-        orphans() == 0
+        listed.lines().filter(|line| line.contains(&format!(",{port},stray_")) && line.ends_with(status)).count()
+    };
+    wait_until("the orphans are listed", || {
+        satisfies(orphans("EXPLAIN CLEAR ORPHAN DATABASES", ",to be removed"), |count| *count == 2)
     });
+    assert_eq!(orphans("CLEAR ORPHAN DATABASES", ",removed"), 2);
     // Texts come as before, and there is nothing left.
     let again = ok(&cluster, follower, "CREATE DATABASE gone PARTITIONS 2; CLEAR ORPHAN DATABASES");
     assert!(again.ends_with("Host,Port,Database_Name,Bytes,Status\n"), "{again}");
