@@ -9,7 +9,7 @@ use stoa_columnstore::internal::{CollatedFilter, KeyRanges};
 use stoa_columnstore::{Datum, Predicate, value_hash};
 use stoa_kernels::hash::combine;
 use stoa_plan::types::KeyColumn;
-use stoa_plan::{BinaryOp, Collation, Expr, Scan, ScanColumn};
+use stoa_plan::{BinaryOp, Collation, DataType, Expr, Scan, ScanColumn};
 
 use super::only_column;
 use crate::Settings;
@@ -23,6 +23,7 @@ const MOST_NESTED: usize = 16;
 /// A condition on one column. With a collation, it is on the keys of the column.
 struct Term {
     column: KeyColumn,
+    ty: DataType,
     predicate: Predicate,
     /// Those of its values, if it is an equality or a list.
     hashes: Option<Vec<u64>>,
@@ -30,6 +31,23 @@ struct Term {
 }
 
 impl Term {
+    fn new(column: KeyColumn, ty: DataType, predicate: Predicate) -> Arc<Term> {
+        // NaNs are equal whatever their bits are.
+        let values = predicate
+            .points()
+            .filter(|values| !values.iter().any(|value| matches!(value, Datum::Float(value) if value.is_nan())));
+        let stored = ty.to_arrow();
+        let hashes = values.map(|values| distinct(values.iter().map(|value| value_hash(&stored, value)).collect()));
+        Arc::new(Term { column, ty, predicate, hashes, ranges: OnceLock::new() })
+    }
+
+    /// If it is a list, the shorter one of the values whose hashes are kept.
+    fn narrowed(&self, keeps: &dyn Fn(u64) -> bool) -> Option<Arc<Term>> {
+        let (values, stored) = (self.hashes.as_ref().and(self.predicate.points())?, self.ty.to_arrow());
+        let kept = Vec::from_iter(values.iter().filter(|value| keeps(value_hash(&stored, value))).cloned());
+        (kept.len() < values.len()).then(|| Term::new(self.column, self.ty, Predicate::In(kept)))
+    }
+
     /// The values that it allows in a column of an index.
     fn values(&self, column: KeyColumn) -> Option<Cow<'_, KeyRanges>> {
         if self.column.ordinal != column.ordinal {
@@ -63,14 +81,7 @@ impl Conjunction {
         if matches!(predicate, Predicate::NotEqual(_) | Predicate::KeySet(_) | Predicate::Function(_)) {
             return;
         }
-        // NaNs are equal whatever their bits are.
-        let values = predicate
-            .points()
-            .filter(|values| !values.iter().any(|value| matches!(value, Datum::Float(value) if value.is_nan())));
-        let ty = column.field.ty.to_arrow();
-        let hashes = values.map(|values| distinct(values.iter().map(|value| value_hash(&ty, value)).collect()));
-        let column = KeyColumn { ordinal: column.ordinal, collation, prefix: None };
-        self.0.push(Arc::new(Term { column, predicate, hashes, ranges: OnceLock::new() }));
+        self.0.push(Term::new(KeyColumn { ordinal: column.ordinal, collation, prefix: None }, column.field.ty, predicate));
     }
 
     /// The hashes of a key, if this and another conjunction together fix all of its columns.
@@ -217,6 +228,15 @@ impl KeyConditions {
         if recognizer.add_term(filter, &mut self.common).is_none() {
             self.disjunctions.extend(recognizer.branches(filter, 0));
         }
+    }
+
+    /// The conditions of the rows whose hashes in a column are kept; `None` if no list of its values shrinks them.
+    pub fn narrowed(&self, column: KeyColumn, keeps: &dyn Fn(u64) -> bool) -> Option<KeyConditions> {
+        let mut lists = self.common.0.iter().enumerate().filter(|(_, term)| term.column == column);
+        let (at, term) = lists.find_map(|(at, term)| Some((at, term.narrowed(keeps)?)))?;
+        let mut common = self.common.clone();
+        common.0[at] = term;
+        Some(KeyConditions { common, disjunctions: self.disjunctions.clone() })
     }
 
     /// Whether any condition is on a column.

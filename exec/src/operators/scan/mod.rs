@@ -102,7 +102,15 @@ struct SegmentSource {
     scanned: Scanned,
     /// The only rows to read.
     subset: Option<Arc<RoaringBitmap>>,
+    /// The access paths of its partition, if they have fewer keys than those of the scan.
+    indexes: Option<Arc<IndexFilter>>,
     prepared: Visit,
+}
+
+impl SegmentSource {
+    fn indexes<'a>(&'a self, of_scan: &'a IndexFilter) -> &'a IndexFilter {
+        self.indexes.as_deref().unwrap_or(of_scan)
+    }
 }
 
 /// Some blocks of a segment.
@@ -261,9 +269,13 @@ impl ScanInput<'_> {
                 Some((key, hash)) => table.scan_units_of_key(partition, key, hash, &mut skipped),
                 None => table.scan_units(partition),
             };
+            let is_shared = table.partitions.len() > 1 && hashes.as_ref().is_some_and(|hashes| hashes.len() > 1);
+            let own = is_shared.then(|| indexes.of_partition(&table.def, &|hash| table.may_hold(partition, &[hash])));
+            let own = own.flatten().map(Arc::new);
             segments.extend(units.into_iter().filter_map(|unit| addresses::narrowed(scan, unit)).map(|scanned| SegmentSource {
                 scanned,
                 subset: None,
+                indexes: own.clone(),
                 prepared: Visit::default(),
             }));
         }

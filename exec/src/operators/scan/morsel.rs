@@ -78,8 +78,8 @@ impl ScanSource {
     pub(super) fn prepared(&self, segment: usize) -> Result<MappedRwLockReadGuard<'_, Prepared>> {
         let source = &self.segments[segment];
         let prepare = || {
-            let segment = &source.scanned.segment;
-            Prepared::new(&self.predicates, &self.compounds, &self.indexes, &self.paths, segment, self.may_tabulate)
+            let (segment, indexes) = (&source.scanned.segment, source.indexes(&self.indexes));
+            Prepared::new(&self.predicates, &self.compounds, indexes, &self.paths, segment, self.may_tabulate)
         };
         source.prepared.get_or_init(prepare)
     }

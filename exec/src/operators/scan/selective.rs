@@ -39,13 +39,12 @@ impl ScanSource {
         let mut spend = |cost: usize| left.checked_sub(cost).map(|rest| left = rest).is_some();
         for (at, source) in self.segments.iter().enumerate() {
             let (segment, before) = (&*source.scanned.segment, self.morsels.len());
-            let is_intact = || segment.begin_lookup();
-            if !spend((PROBE_COST * self.indexes.keys()).min(segment.rows())) {
+            let (indexes, is_intact) = (source.indexes(&self.indexes), || segment.begin_lookup());
+            if !spend((PROBE_COST * indexes.keys()).min(segment.rows())) {
                 return Ok(false);
             }
             let deleted = source.scanned.deleted.as_deref();
-            let Some(prepared) = Prepared::new_if(&self.predicates, &self.indexes, &self.paths, segment, deleted, &is_intact)?
-            else {
+            let Some(prepared) = Prepared::new_if(&self.predicates, indexes, &self.paths, segment, deleted, &is_intact)? else {
                 return Ok(false);
             };
             let prepared = &*source.prepared.get_or_init(|| Ok(prepared))?;

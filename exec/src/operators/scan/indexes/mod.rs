@@ -25,6 +25,7 @@ const FEW_STORED: usize = 64;
 const DELETED_PER_ROW: usize = 16;
 
 /// Keys to look up in one index.
+#[derive(Clone)]
 struct Probe {
     /// Its position in [`table_indexes`].
     index: usize,
@@ -85,6 +86,8 @@ impl Probe {
 pub(super) struct IndexFilter {
     conditions: KeyConditions,
     paths: Vec<Vec<Probe>>,
+    /// The filters of the scan allow more keys than these paths, so zone maps do not find a single key.
+    is_narrowed: bool,
 }
 
 /// The rows of a segment that an access path found.
@@ -99,7 +102,9 @@ impl IndexFilter {
         let mut paths = vec![];
         for index in table_indexes(def).enumerate() {
             match Probe::new(def, index, &conditions, None) {
-                Some(probe) if probe.finds_one_row() => return IndexFilter { conditions, paths: vec![vec![probe]] },
+                Some(probe) if probe.finds_one_row() => {
+                    return IndexFilter { conditions, paths: vec![vec![probe]], is_narrowed: false };
+                }
                 probe => paths.extend(probe.map(|probe| vec![probe])),
             }
         }
@@ -114,7 +119,20 @@ impl IndexFilter {
             let probes = branches.iter().map(of_branch).collect::<Option<Vec<_>>>();
             paths.extend(probes.filter(|probes| probes.iter().any(|probe| probe.index != probes[0].index)));
         }
-        IndexFilter { conditions, paths }
+        IndexFilter { conditions, paths, is_narrowed: false }
+    }
+
+    /// The same paths for a partition, which look up only those of a list of shard keys that it `holds`.
+    pub fn of_partition(&self, def: &TableDef, holds: &dyn Fn(u64) -> bool) -> Option<IndexFilter> {
+        let [ordinal] = def.shard_key[..] else { return None };
+        let has_list = |path: &[Probe]| matches!(path, [probe] if probe.keys() > 1 && probe.columns().contains(&ordinal));
+        let column = def.key_columns(&def.shard_key).next().filter(|_| self.paths.iter().any(|path| has_list(path)))?;
+        let conditions = self.conditions.narrowed(column, holds)?;
+        let narrowed = |path: &Vec<Probe>| {
+            let index = table_indexes(def).enumerate().nth(path[0].index).filter(|_| has_list(path));
+            index.and_then(|index| Probe::new(def, index, &conditions, None)).map_or_else(|| path.clone(), |probe| vec![probe])
+        };
+        Some(IndexFilter { paths: self.paths.iter().map(narrowed).collect(), conditions, is_narrowed: true })
     }
 
     pub fn conditions(&self) -> &KeyConditions {
@@ -169,7 +187,7 @@ impl IndexFilter {
         if let Some(hashes) = &probe.hashes {
             let rows = segment.live_candidates(probe.columns(), hashes, most, deleted);
             // A unique key has no hash table where the segment is sorted by it.
-            if rows.is_some() || segment.is_in_memory() || probe.finds_one_row() {
+            if rows.is_some() || segment.is_in_memory() || probe.finds_one_row() && !self.is_narrowed {
                 return rows;
             }
         }

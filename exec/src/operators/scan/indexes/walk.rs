@@ -70,7 +70,7 @@ impl ScanSource {
             self.pruned.add(&pruned(all, morsel.as_slice(), morsel.is_none(), true));
             if let Some(morsel) = morsel {
                 self.rows += rows.len() as usize;
-                (source.subset, source.scanned.deleted) = (Some(Arc::new(rows)), None);
+                (source.subset, source.scanned.deleted, source.indexes) = (Some(Arc::new(rows)), None, None);
                 self.morsels.push(morsel);
                 self.segments.push(source);
             }
