@@ -30,6 +30,38 @@ fn like_patterns() {
 }
 
 #[test]
+fn a_value_in_every_branch_is_one_parameter() {
+    embedded_and_on_leaves(|session| {
+        ok(session, "CREATE TABLE t AS SELECT i % 10 AS a, i // 10 AS b FROM range(100) r(i)");
+        let sql = |other: &str| format!("SELECT sum(a) FROM t WHERE a = # AND b < 1 OR a = {other} AND b > 7");
+        assert_eq!(each(session, &sql("#"), &["2", "3", "4"]), ("6 9 12".into(), 1));
+        assert_eq!(each(session, &sql("5"), &["2", "3", "5"]), ("12 13 15".into(), 1));
+        let lists = "SELECT count(*) FROM t WHERE a IN (#) AND b = 0 OR a IN (1, 2, 3) AND b = 9";
+        assert_eq!(each(session, lists, &["1, 2, 3", "1, 2", "2, 3", "1, 2, 2", "4, 5, 3"]).0, "6 5 5 5 6");
+    });
+}
+
+#[test]
+fn lists_of_shard_keys_find_their_rows_in_every_partition() {
+    embedded_and_on_leaves(|session| {
+        ok(
+            session,
+            "CREATE TABLE t (id BIGINT, s TEXT COLLATE utf8mb4_general_ci, PRIMARY KEY (id)); CREATE TABLE u (s TEXT COLLATE utf8mb4_general_ci PRIMARY KEY)",
+        );
+        ok(session, "INSERT INTO t SELECT i, concat('k', i) FROM range(40000) r(i); INSERT INTO u SELECT s FROM t");
+        ok(
+            session,
+            "OPTIMIZE TABLE t FLUSH; OPTIMIZE TABLE u FLUSH; INSERT INTO t VALUES (-1, 'k5'); DELETE FROM t WHERE id = 7",
+        );
+        let lists = ["1, 2", "-1, 7, 39999", "3, 3, 4, 5, 6, 8, 9, 10, 50000"];
+        assert_eq!(each(session, "SELECT sum(id) FROM t WHERE id IN (#)", &lists).0, "3 39998 45");
+        assert_eq!(each(session, "SELECT sum(id) FROM t WHERE id IN (#) AND id IN (2, 3, 9, 39999)", &lists).0, "2 39999 12");
+        assert_eq!(each(session, "SELECT count(*) FROM t JOIN u USING (s) WHERE id IN (#)", &lists).0, "2 2 7");
+        assert_eq!(ok(session, "SELECT count(*) FROM u WHERE s IN ('K1', 'k2 ', 'k3', 'k4', 'x')"), ["4"]);
+    });
+}
+
+#[test]
 fn pages_with_joins() {
     embedded_and_on_leaves(|session| {
         ok(session, "CREATE TABLE t (id INT PRIMARY KEY, n INT) AS SELECT i AS id, i // 2 AS n FROM range(100) r(i)");

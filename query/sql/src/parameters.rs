@@ -3,6 +3,7 @@
 //! The binder sees every such input as a constant, and replaces it with a parameter only in a few places. An input that it has used in
 //! any other way is a guard: the plan is valid only for that value. `bind::lifting` fills this record, and `bind::sharing` evaluates it.
 
+use std::collections::BTreeSet;
 use std::mem::Discriminant;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -117,6 +118,8 @@ pub(crate) struct Record {
     pub lifted: Vec<Lifted>,
     /// The reads that no parameter covers.
     pub guards: Vec<Read>,
+    /// Pairs of literals that share a parameter, and so must be equal.
+    pub equal: BTreeSet<[usize; 2]>,
     /// One part of the plan stands for literals at several places.
     pub fixes_literals: bool,
     /// Binding the statement again may give another plan, whatever its inputs are.
@@ -139,6 +142,7 @@ impl Parameters {
             with_cells: None,
             lifted: vec![],
             guards: vec![],
+            equal: BTreeSet::new(),
             fixes_literals: false,
             is_single_use: false,
             left_over: vec![],

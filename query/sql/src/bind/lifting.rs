@@ -109,6 +109,7 @@ impl Lifting {
             record.pin(|lifted| lifted.conversion.usage.affects_estimates() && !bounds.contains(&lifted.id));
         }
         record.inline_fixed(query);
+        record.merge_repeated(query);
     }
 }
 

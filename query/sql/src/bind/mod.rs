@@ -68,6 +68,7 @@ mod pivot;
 mod query;
 mod records;
 mod recursion;
+mod repeated;
 mod reshaped;
 mod results;
 mod row_markers;

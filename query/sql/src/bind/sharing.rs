@@ -28,6 +28,8 @@ pub struct Sharing {
     fixed: Vec<(usize, Literal)>,
     /// The unusual spellings among them.
     spellings: Vec<(usize, String)>,
+    /// Pairs of literals that must equal each other.
+    equal: Vec<[usize; 2]>,
     /// Values of the session that must be the same.
     guards: Vec<Read>,
 }
@@ -95,7 +97,8 @@ impl Sharing {
     pub fn values_in(&self, literals: &[Literal], session: &dyn Catalog) -> Option<Vec<(ParameterId, Literal)>> {
         let holds = |(input, value): &Read| settings::read(session, input, 0).is_ok_and(|own| own == *value);
         let literals = &*self.padded(self.split(literals).1)?;
-        if !self.fixed.iter().all(|(at, fixed)| literals[*at] == *fixed) || !self.guards.iter().all(holds) {
+        let are_equal = self.equal.iter().all(|[a, b]| literals[*a] == literals[*b]);
+        if !are_equal || !self.fixed.iter().all(|(at, fixed)| literals[*at] == *fixed) || !self.guards.iter().all(holds) {
             return None;
         }
         let (mut values, mut moment) = (Vec::with_capacity(self.lifted.len()), None);
@@ -131,7 +134,9 @@ impl Sharing {
             self.lifted.retain(|(_, own)| number(own).is_none_or(|at| !literals.contains(&at)));
             values.retain(|(id, _)| self.lifted.iter().all(|(own, _)| own != id));
             *query = query.with_values(&values);
-            *self = Sharing::new(shape, self.lifted.clone(), |at| self.is_fixed(at) || literals.contains(&at));
+            let equal = std::mem::take(&mut self.equal);
+            *self =
+                Sharing { equal, ..Sharing::new(shape, self.lifted.clone(), |at| self.is_fixed(at) || literals.contains(&at)) };
         }
     }
 
@@ -218,6 +223,7 @@ impl Record {
         let lifted = self.lifted.iter().filter(|own| own.is_used).map(|own| (own.id, own.conversion.clone()));
         let mut sharing = Sharing::new(&self.text.shape, lifted.collect(), |at| self.is_fixed(at));
         sharing.follows_cells = self.with_cells.is_some();
+        sharing.equal = self.equal.iter().copied().collect();
         for read in &self.guards {
             if !sharing.guards.contains(read) {
                 sharing.guards.push(read.clone());
