@@ -30,12 +30,15 @@ fn like_patterns() {
 }
 
 #[test]
-fn a_value_in_every_branch_is_one_parameter() {
+fn a_condition_in_every_branch_has_the_same_parameters() {
     embedded_and_on_leaves(|session| {
         ok(session, "CREATE TABLE t AS SELECT i % 10 AS a, i // 10 AS b FROM range(100) r(i)");
         let sql = |other: &str| format!("SELECT sum(a) FROM t WHERE a = # AND b < 1 OR a = {other} AND b > 7");
+        assert_eq!(each(session, &sql("5"), &["2", "3"]), ("12 13".into(), 1));
         assert_eq!(each(session, &sql("#"), &["2", "3", "4"]), ("6 9 12".into(), 1));
-        assert_eq!(each(session, &sql("5"), &["2", "3", "5"]), ("12 13 15".into(), 1));
+        assert_eq!(each(session, &sql("5"), &["4", "5"]), ("14 15".into(), 0));
+        let keys = "SELECT count(*) FROM t WHERE a = 1 AND b = # OR a = 1 AND b = 2 OR a = 1 AND b = 3";
+        assert_eq!(each(session, keys, &["0", "1", "2", "3"]), ("3 3 2 2".into(), 1));
         let lists = "SELECT count(*) FROM t WHERE a IN (#) AND b = 0 OR a IN (1, 2, 3) AND b = 9";
         assert_eq!(each(session, lists, &["1, 2, 3", "1, 2", "2, 3", "1, 2, 2", "4, 5, 3"]).0, "6 5 5 5 6");
     });

@@ -3,7 +3,6 @@
 //! The binder sees every such input as a constant, and replaces it with a parameter only in a few places. An input that it has used in
 //! any other way is a guard: the plan is valid only for that value. `bind::lifting` fills this record, and `bind::sharing` evaluates it.
 
-use std::collections::BTreeSet;
 use std::mem::Discriminant;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -101,6 +100,25 @@ pub(crate) struct Lifted {
     pub is_used: bool,
 }
 
+/// Whether all branches of an OR have the same literals in a condition. If so, they share its parameters.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Repetition {
+    /// The numbers of each literal of the first branch and its counterpart in another.
+    pairs: Vec<[usize; 2]>,
+    pub is_repeated: bool,
+}
+
+impl Repetition {
+    pub fn of(pairs: Vec<[usize; 2]>, literals: &[Literal]) -> Repetition {
+        let repeated = Repetition { pairs, is_repeated: true };
+        Repetition { is_repeated: repeated.holds_for(literals), ..repeated }
+    }
+
+    pub fn holds_for(&self, literals: &[Literal]) -> bool {
+        self.pairs.iter().all(|[a, b]| literals[*a] == literals[*b]) == self.is_repeated
+    }
+}
+
 /// A shape with the positions of its literals.
 #[derive(Debug)]
 pub(crate) struct Located {
@@ -118,8 +136,7 @@ pub(crate) struct Record {
     pub lifted: Vec<Lifted>,
     /// The reads that no parameter covers.
     pub guards: Vec<Read>,
-    /// Pairs of literals that share a parameter, and so must be equal.
-    pub equal: BTreeSet<[usize; 2]>,
+    pub repetitions: Vec<Repetition>,
     /// One part of the plan stands for literals at several places.
     pub fixes_literals: bool,
     /// Binding the statement again may give another plan, whatever its inputs are.
@@ -142,7 +159,7 @@ impl Parameters {
             with_cells: None,
             lifted: vec![],
             guards: vec![],
-            equal: BTreeSet::new(),
+            repetitions: vec![],
             fixes_literals: false,
             is_single_use: false,
             left_over: vec![],

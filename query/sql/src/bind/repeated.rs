@@ -1,69 +1,69 @@
-//! Gives a literal that every branch of an OR repeats one parameter, so that the optimizer can still take common conditions out of
-//! the branches. The plan is then valid only while these literals are equal.
-
-use std::collections::{BTreeMap, BTreeSet};
+//! Gives a condition that every branch of an OR repeats the same parameters, so that the optimizer can still take it out of the branches.
+//!
+//! Conditions that differ only in their literals are either repeated or not. A plan is valid for the statements that agree in this.
 
 use stoa_plan::{BinaryOp, Expr, ParameterId, Query};
 
-use crate::parameters::{Conversion, Lifted, Operand, Record};
-
-/// For each parameter that must have the value of an earlier one while their literals are equal: that one, and the numbers of both literals.
-type Repeats = BTreeMap<u32, (ParameterId, [usize; 2])>;
+use crate::parameters::{Conversion, FIRST, Operand, Record, Repetition};
 
 impl Record {
     /// See the module.
     pub(super) fn merge_repeated(&mut self, query: &mut Query) {
-        let repeats = self.repeats();
-        for plan in query.plans_mut().into_iter().filter(|_| !repeats.is_empty()) {
+        for plan in query.plans_mut() {
             plan.walk_mut(&mut |node| {
                 for conjunct in node.expressions_mut().into_iter().flat_map(|expr| operands(expr, BinaryOp::And)) {
-                    merge_in_branches(operands(conjunct, BinaryOp::Or), &repeats, &mut self.equal);
+                    if self.lifted.len() > 1 && matches!(conjunct, Expr::Binary { op: BinaryOp::Or, .. }) {
+                        self.merge_in_branches(conjunct);
+                    }
                 }
             });
         }
     }
 
-    fn repeats(&self) -> Repeats {
-        let literals = &self.text.shape.literals;
-        let pair = |first: &Lifted, later: &Lifted| {
-            let (Operand::Literal(a, before), Operand::Literal(b, after)) =
-                (&first.conversion.operand, &later.conversion.operand)
-            else {
-                return None;
-            };
-            let like_first = || Conversion { operand: first.conversion.operand.clone(), ..later.conversion.clone() };
-            let is_equal = literals[*a] == literals[*b] && before == after && first.conversion == like_first();
-            (is_equal && first.is_used && !first.is_pinned).then_some((later.id.0, (first.id, [*a, *b])))
-        };
-        self.lifted
-            .iter()
-            .enumerate()
-            .filter_map(|(at, later)| self.lifted[..at].iter().find_map(|first| pair(first, later)))
-            .collect()
+    fn merge_in_branches(&mut self, or: &mut Expr) {
+        let conditions = |branch| Vec::from_iter(operands(branch, BinaryOp::And).into_iter().map(Condition::new));
+        let mut branches = Vec::from_iter(operands(or, BinaryOp::Or).into_iter().map(conditions));
+        let Some((first, others)) = branches.split_first_mut() else { return };
+        for condition in first.iter().filter(|condition| !condition.parameters.is_empty()) {
+            let alike = others.iter_mut().map(|branch| branch.iter_mut().find(|own| own.outline == condition.outline));
+            let Some(alike) = alike.collect::<Option<Vec<_>>>() else { continue };
+            let pairs = alike.iter().flat_map(|own| condition.parameters.iter().zip(&own.parameters)).filter(|(a, b)| a != b);
+            let Some(pairs) = pairs.map(|(a, b)| self.literals_of(*a, *b)).collect::<Option<Vec<_>>>() else { continue };
+            let repetition = Repetition::of(pairs, &self.text.shape.literals);
+            for own in alike.into_iter().filter(|_| repetition.is_repeated) {
+                own.expr.clone_from(condition.expr);
+                own.parameters.clone_from(&condition.parameters);
+            }
+            self.repetitions.push(repetition);
+        }
+    }
+
+    /// The numbers of the literals of two parameters, if these are equal whenever the literals are.
+    fn literals_of(&self, first: ParameterId, second: ParameterId) -> Option<[usize; 2]> {
+        let conversion = |id| self.lifted.iter().find(|own| own.id == id).map(|own| &own.conversion);
+        let (first, second) = (conversion(first)?, conversion(second)?);
+        let (Operand::Literal(a, before), Operand::Literal(b, after)) = (&first.operand, &second.operand) else { return None };
+        (before == after && *first == Conversion { operand: first.operand.clone(), ..second.clone() }).then_some([*a, *b])
     }
 }
 
-fn merge_in_branches(branches: Vec<&mut Expr>, repeats: &Repeats, equal: &mut BTreeSet<[usize; 2]>) {
-    let originals = |branch: &Expr| {
-        let mut found = BTreeSet::new();
-        branch.walk(&mut |part| {
-            if let Expr::Parameter(id, _) = part {
-                found.insert(repeats.get(&id.0).map_or(id.0, |(first, _)| first.0));
+/// A conjunct of a branch.
+struct Condition<'a> {
+    expr: &'a mut Expr,
+    /// The same with one number for all lifted parameters.
+    outline: Expr,
+    parameters: Vec<ParameterId>,
+}
+
+impl Condition<'_> {
+    fn new(expr: &mut Expr) -> Condition<'_> {
+        let (mut outline, mut parameters) = (expr.clone(), vec![]);
+        outline.walk_mut(&mut |part| {
+            if let Expr::Parameter(id @ ParameterId(FIRST..), _) = part {
+                parameters.push(std::mem::replace(id, ParameterId(FIRST)));
             }
         });
-        found
-    };
-    let sets = branches.iter().filter(|_| branches.len() > 1).map(|branch| originals(branch));
-    let Some(common) = sets.reduce(|a, b| &a & &b).filter(|common| !common.is_empty()) else { return };
-    for branch in branches {
-        branch.walk_mut(&mut |part| {
-            if let Expr::Parameter(id, _) = part
-                && let Some((first, literals)) = repeats.get(&id.0).filter(|(first, _)| common.contains(&first.0))
-            {
-                *id = *first;
-                equal.insert(*literals);
-            }
-        });
+        Condition { expr, outline, parameters }
     }
 }
 
@@ -74,7 +74,7 @@ fn operands(expr: &mut Expr, of: BinaryOp) -> Vec<&mut Expr> {
         if !matches!(expr, Expr::Binary { op, .. } if *op == of) {
             found.push(expr);
         } else if let Expr::Binary { left, right, .. } = expr {
-            open.extend([&mut **left, &mut **right]);
+            open.extend([&mut **right, &mut **left]);
         }
     }
     found

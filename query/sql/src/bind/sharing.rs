@@ -8,7 +8,7 @@ use stoa_plan::{Expr, Field, Literal, Node, ParameterId, Plan, Query, Subplan, S
 
 use super::conversion::Moment;
 use super::settings;
-use crate::parameters::{Conversion, FIRST, Input, Lifted, Operand, Parameters, Read, Record};
+use crate::parameters::{Conversion, FIRST, Input, Lifted, Operand, Parameters, Read, Record, Repetition};
 use crate::{Catalog, Shape};
 
 /// A longer value is seldom repeated, so a plan that is valid only for it is not cached.
@@ -28,8 +28,7 @@ pub struct Sharing {
     fixed: Vec<(usize, Literal)>,
     /// The unusual spellings among them.
     spellings: Vec<(usize, String)>,
-    /// Pairs of literals that must equal each other.
-    equal: Vec<[usize; 2]>,
+    repetitions: Vec<Repetition>,
     /// Values of the session that must be the same.
     guards: Vec<Read>,
 }
@@ -97,8 +96,8 @@ impl Sharing {
     pub fn values_in(&self, literals: &[Literal], session: &dyn Catalog) -> Option<Vec<(ParameterId, Literal)>> {
         let holds = |(input, value): &Read| settings::read(session, input, 0).is_ok_and(|own| own == *value);
         let literals = &*self.padded(self.split(literals).1)?;
-        let are_equal = self.equal.iter().all(|[a, b]| literals[*a] == literals[*b]);
-        if !are_equal || !self.fixed.iter().all(|(at, fixed)| literals[*at] == *fixed) || !self.guards.iter().all(holds) {
+        let repeats_alike = self.repetitions.iter().all(|repetition| repetition.holds_for(literals));
+        if !repeats_alike || !self.fixed.iter().all(|(at, fixed)| literals[*at] == *fixed) || !self.guards.iter().all(holds) {
             return None;
         }
         let (mut values, mut moment) = (Vec::with_capacity(self.lifted.len()), None);
@@ -134,9 +133,11 @@ impl Sharing {
             self.lifted.retain(|(_, own)| number(own).is_none_or(|at| !literals.contains(&at)));
             values.retain(|(id, _)| self.lifted.iter().all(|(own, _)| own != id));
             *query = query.with_values(&values);
-            let equal = std::mem::take(&mut self.equal);
-            *self =
-                Sharing { equal, ..Sharing::new(shape, self.lifted.clone(), |at| self.is_fixed(at) || literals.contains(&at)) };
+            let repetitions = std::mem::take(&mut self.repetitions);
+            *self = Sharing {
+                repetitions,
+                ..Sharing::new(shape, self.lifted.clone(), |at| self.is_fixed(at) || literals.contains(&at))
+            };
         }
     }
 
@@ -223,7 +224,7 @@ impl Record {
         let lifted = self.lifted.iter().filter(|own| own.is_used).map(|own| (own.id, own.conversion.clone()));
         let mut sharing = Sharing::new(&self.text.shape, lifted.collect(), |at| self.is_fixed(at));
         sharing.follows_cells = self.with_cells.is_some();
-        sharing.equal = self.equal.iter().copied().collect();
+        sharing.repetitions.clone_from(&self.repetitions);
         for read in &self.guards {
             if !sharing.guards.contains(read) {
                 sharing.guards.push(read.clone());
