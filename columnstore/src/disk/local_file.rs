@@ -33,14 +33,15 @@ impl LocalFile {
     #[cfg(target_os = "linux")]
     fn write_back(&self, at: u64) -> io::Result<()> {
         use std::os::fd::AsRawFd;
-        let flags = libc::SYNC_FILE_RANGE_WRITE | libc::SYNC_FILE_RANGE_WAIT_AFTER;
+        static IS_AVAILABLE: std::sync::OnceLock<bool> = std::sync::OnceLock::new();
+        let (file, at, bytes) = (self.file.as_raw_fd(), at.cast_signed(), WRITE_BACK_BYTES.cast_signed());
         // SAFETY: the descriptor is open, and the call takes no pointer.
-        if unsafe { libc::sync_file_range(self.file.as_raw_fd(), at.cast_signed(), WRITE_BACK_BYTES.cast_signed(), flags) } == 0 {
+        let succeeds = |flags| unsafe { libc::sync_file_range(file, at, bytes, flags) } == 0;
+        // Sandboxes may lack the call. Without flags it does nothing, and so consumes no error.
+        if !IS_AVAILABLE.get_or_init(|| succeeds(0)) || succeeds(libc::SYNC_FILE_RANGE_WRITE | libc::SYNC_FILE_RANGE_WAIT_AFTER) {
             return Ok(());
         }
-        let error = io::Error::last_os_error();
-        // Sandboxes may lack the call.
-        if matches!(error.raw_os_error(), Some(libc::ENOSYS | libc::EPERM | libc::EOPNOTSUPP)) { Ok(()) } else { Err(error) }
+        Err(io::Error::last_os_error())
     }
 
     #[cfg(not(target_os = "linux"))]
