@@ -198,12 +198,13 @@ impl SnapshotHistory {
         let previous = std::mem::replace(&mut versions.newest, Arc::clone(catalog));
         versions.timestamp = timestamp;
         if timestamp > last && !self.retention.is_zero() {
+            let may_own_files = is_redefined || previous.stored != catalog.stored;
             versions.old.push(OldState {
                 timestamps: last..timestamp,
                 catalog: previous,
                 pending,
                 superseded: self.clock.elapsed(),
-                is_redefined,
+                may_own_files,
             });
             self.expire(&mut versions);
         }

@@ -5,6 +5,8 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 
+use parking_lot::Mutex;
+
 use super::view::TimedCommit;
 use crate::SnapshotHolds;
 use crate::catalog::Catalog;
@@ -19,8 +21,8 @@ pub(super) struct OldState {
     pub pending: Vec<Arc<TimedCommit>>,
     /// When that was ([`crate::Clock::elapsed`]).
     pub superseded: u64,
-    /// Whether it may be the last state with a table, whose files are deleted with it.
-    pub is_redefined: bool,
+    /// Whether it may be the last state with some segments, whose files are deleted with it.
+    pub may_own_files: bool,
 }
 
 /// Both lists are ascending, and `held` precedes `recent`.
@@ -28,8 +30,7 @@ pub(super) struct OldState {
 pub(super) struct OldStates {
     held: Vec<OldState>,
     recent: VecDeque<OldState>,
-    /// The newest of the threads that drop redefined states. Each waits for its predecessor.
-    deleter: Option<JoinHandle<()>>,
+    deleter: Deleter,
 }
 
 impl OldStates {
@@ -51,8 +52,8 @@ impl OldStates {
                 return;
             }
             let Some(state) = self.recent.pop_front() else { return };
-            if state.is_redefined {
-                self.held.iter_mut().for_each(|earlier| earlier.is_redefined = true);
+            if state.may_own_files {
+                self.held.iter_mut().for_each(|earlier| earlier.may_own_files = true);
             }
             self.keep_if_held(state, holds);
         }
@@ -63,24 +64,51 @@ impl OldStates {
         std::mem::take(&mut self.held).into_iter().for_each(|state| self.keep_if_held(state, holds));
     }
 
-    /// Commits and reads wait for the caller, so it leaves the deletion of a whole table to a thread.
     fn keep_if_held(&mut self, state: OldState, holds: Option<&SnapshotHolds>) {
         if holds.is_some_and(|holds| holds.any_in(&state.timestamps)) {
             self.held.push(state);
-        } else if state.is_redefined {
-            let earlier = self.deleter.take();
-            let delete = move || {
-                drop(state);
-                let _ = earlier.map(JoinHandle::join);
-            };
-            self.deleter = std::thread::Builder::new().name("stoa-delete".into()).spawn(delete).ok();
+        } else if state.may_own_files {
+            self.deleter.add(state);
         }
     }
 }
 
-impl Drop for OldStates {
+/// Drops states on a thread, because commits and reads wait for whoever expires them.
+#[derive(Default)]
+struct Deleter {
+    /// `None` while no thread is at work.
+    waiting: Arc<Mutex<Option<Vec<OldState>>>>,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl Deleter {
+    fn add(&mut self, state: OldState) {
+        let mut waiting = self.waiting.lock();
+        if let Some(states) = &mut *waiting {
+            return states.push(state);
+        }
+        let shared = Arc::clone(&self.waiting);
+        let delete = move || {
+            drop(state);
+            while let Some(state) = next_or_end(&shared) {
+                drop(state);
+            }
+        };
+        self.thread = std::thread::Builder::new().name("stoa-delete".into()).spawn(delete).ok();
+        *waiting = self.thread.is_some().then(Vec::new);
+    }
+}
+
+fn next_or_end(waiting: &Mutex<Option<Vec<OldState>>>) -> Option<OldState> {
+    let mut waiting = waiting.lock();
+    let next = waiting.as_mut()?.pop();
+    waiting.take_if(|_| next.is_none());
+    next
+}
+
+impl Drop for Deleter {
     /// The paths may be used again after the directory is closed.
     fn drop(&mut self) {
-        let _ = self.deleter.take().map(JoinHandle::join);
+        let _ = self.thread.take().map(JoinHandle::join);
     }
 }
