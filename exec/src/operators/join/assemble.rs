@@ -155,8 +155,8 @@ impl TablePlan {
             true => Alternatives::new(&self.alternatives, (&self.keys(&all), &self.key_types()), &all, ctx)?,
             false => None,
         };
-        let band = match self.band.filter(|_| !ctx.settings.no_fast_paths && alternatives.is_none()) {
-            Some(columns) => Band::new(&mut index, columns, &all, &ctx.cancel)?,
+        let band = match self.band.as_ref().filter(|_| !ctx.settings.no_fast_paths && alternatives.is_none()) {
+            Some(values) => Band::new(&mut index, values, &all, &ctx.cancel)?,
             None => None,
         };
         all.columns.truncate(if matches!(index, Index::Members(_) | Index::Extremes(_)) { 0 } else { self.kept });

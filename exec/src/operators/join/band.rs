@@ -1,16 +1,17 @@
 //! Build rows of each key in the order of a value that a condition compares: a probe row looks at a range of them alone.
 //!
 //! `b.time BETWEEN p.time AND p.time + INTERVAL '1 hour'` asks for a range of values. `p.address BETWEEN b.first AND b.last` asks for the rows
-//! up to a value of `first`; and as the largest `last` so far never falls, for those from a row on.
+//! up to a value of `first`, among which [`Ends`] finds those with a large enough `last`. Any two inequalities are such a pair.
 
 use std::borrow::Cow;
 use std::hint::select_unpredictable;
 
-use arrow::array::{Array, ArrayRef, AsArray};
+use arrow::array::{Array, ArrayRef, AsArray, NullBufferBuilder};
 use arrow::datatypes::{DataType as Arrow, Float32Type, Float64Type};
 use stoa_functions::floats::comparison_key;
 use stoa_plan::DataType;
 
+use super::ends::Ends;
 use super::index::Index;
 use super::keys::{Integers, integers};
 use crate::batch::canonical;
@@ -21,13 +22,14 @@ use crate::{Batch, CancelToken, Result};
 /// With fewer rows a key they are rather looked at all.
 const ROWS_PER_KEY: usize = 8;
 
-/// The values that a band is by, as positions among the build side's columns.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct BandColumns {
+/// The values that a band is by, over the build side's columns.
+pub(crate) struct BandValues {
     /// What the rows are in the order of.
-    pub value: usize,
-    /// What must be as large as a value of the probe row.
-    pub end: Option<usize>,
+    pub value: Expression,
+    /// A second value with a limit.
+    pub end: Option<Expression>,
+    /// Whether that limit is an upper one. Ends and limits are then inverted.
+    pub is_end_below: bool,
 }
 
 /// A limit that a probe row sets.
@@ -44,8 +46,9 @@ pub(crate) struct Limit {
 pub(crate) struct Limits {
     pub low: Option<Limit>,
     pub high: Option<Limit>,
-    /// The least `end`.
+    /// The limit of the `end`, and whether it is an upper one.
     pub end: Option<Limit>,
+    pub is_end_below: bool,
     /// Whether nothing else is asked of a pair.
     pub cover_all: bool,
 }
@@ -53,8 +56,7 @@ pub(crate) struct Limits {
 /// The values in the order of an index's rows.
 pub(crate) struct Band {
     values: Vec<i64>,
-    /// The largest `end` of a key up to each row; empty without such.
-    ends: Vec<i64>,
+    ends: Option<Ends>,
     /// Whether all values are there.
     pub complete: bool,
 }
@@ -91,6 +93,22 @@ fn ordered(array: &ArrayRef) -> Option<Integers<'_>> {
     floats(array, comparison_key).or_else(|| integers(array, false))
 }
 
+/// As [`ordered`], of an expression; `None` also if it fails.
+fn ordered_values(value: &Expression, rows: &Batch, cancel: &CancelToken) -> Result<Option<Integers<'static>>> {
+    let (mut values, mut valid) = (Vec::with_capacity(rows.rows), NullBufferBuilder::new(rows.rows));
+    for range in cancel.pieces(rows.rows) {
+        let range = range?;
+        let array = value.evaluate(&rows.slice(range.start, range.len())).ok();
+        let Some(piece) = array.as_ref().and_then(ordered) else { return Ok(None) };
+        values.extend_from_slice(&piece.values);
+        match &piece.valid {
+            Some(nulls) => valid.append_buffer(nulls),
+            None => valid.append_n_non_nulls(range.len()),
+        }
+    }
+    Ok(Some(Integers { values: values.into(), valid: valid.finish() }))
+}
+
 /// As [`ordered`], of the values plus a margin: rounded down for a lower limit, else up.
 fn shifted(array: &ArrayRef, margin: f64, is_lower: bool) -> Option<Integers<'_>> {
     let rounded = |value: f64| comparison_key(if is_lower { (value + margin).next_down() } else { (value + margin).next_up() });
@@ -103,34 +121,32 @@ fn shifted(array: &ArrayRef, margin: f64, is_lower: bool) -> Option<Integers<'_>
 }
 
 impl Band {
-    /// Puts the rows of an index in order; `None` if that is no gain.
-    pub fn new(index: &mut Index, columns: BandColumns, rows: &Batch, cancel: &CancelToken) -> Result<Option<Band>> {
+    /// Puts the rows of an index in order; `None` if that is no gain, or if a value cannot be computed: no pair may ask for it.
+    pub fn new(index: &mut Index, by: &BandValues, rows: &Batch, cancel: &CancelToken) -> Result<Option<Band>> {
         if rows.rows < 2 * ROWS_PER_KEY {
             return Ok(None);
         }
-        let Some(values) = ordered(&rows.columns[columns.value]) else { return Ok(None) };
-        let ends = columns.end.map(|end| ordered(&rows.columns[end]));
+        let Some(values) = ordered_values(&by.value, rows, cancel)? else { return Ok(None) };
+        let ends = by.end.as_ref().map(|end| ordered_values(end, rows, cancel)).transpose()?;
         let Some(ends) = ends.map_or(Some(None), |ends| ends.map(Some)) else { return Ok(None) };
         let Some((starts, rows)) = index.entries().filter(|(starts, rows)| rows.len() >= starts.len() * ROWS_PER_KEY) else {
             return Ok(None);
         };
-        let value = |row: u32| {
-            if values.valid.as_ref().is_none_or(|v| v.is_valid(row as usize)) { values.values[row as usize] } else { i64::MIN }
-        };
-        let mut entries: Vec<Entry> = rows.iter().map(|row| (value(*row), *row)).collect();
+        let mut entries: Vec<Entry> = rows.iter().map(|row| (value_or_least(&values, *row, false), *row)).collect();
         sort_parts(&starts, &mut entries, &Ord::cmp, cancel)?;
         rows.iter_mut().zip(&entries).for_each(|(row, entry)| *row = entry.1);
         let complete = values.valid.is_none() && ends.is_none();
-        let ends = ends.map_or(vec![], |ends| largest(&starts, &entries, &ends));
+        let ends =
+            ends.map(|ends| Ends::new(&starts, rows.iter().map(|row| value_or_least(&ends, *row, by.is_end_below)).collect()));
         Ok(Some(Band { values: entries.into_iter().map(|entry| entry.0).collect(), ends, complete }))
     }
 
     /// Bytes that it holds.
     pub fn memory(&self) -> usize {
-        (self.values.len() + self.ends.len()) * 8
+        self.values.len() * 8 + self.ends.as_ref().map_or(0, Ends::memory)
     }
 
-    /// Narrows the entries of each probe row's key to those that are in its span, and others where ends overlap.
+    /// Narrows the entries of each probe row's key to those that are in its span, apart from their ends.
     pub fn narrow(&self, ranges: &mut [(u32, u32)], spans: &[Span]) {
         for (ranges, spans) in ranges.chunks_mut(SEARCHES).zip(spans.chunks(SEARCHES)) {
             let ends = partition_points(&self.values, ranges, |row, value| value <= spans[row].high);
@@ -139,11 +155,26 @@ impl Band {
                 let starts = partition_points(&self.values, ranges, |row, value| value < spans[row].low);
                 ranges.iter_mut().zip(starts).for_each(|(range, start)| range.0 = start);
             }
-            if !self.ends.is_empty() {
-                let starts = partition_points(&self.ends, ranges, |row, end| end < spans[row].end);
+            if let Some(ends) = &self.ends {
+                let starts = partition_points(&ends.so_far, ranges, |row, end| end < spans[row].end);
                 ranges.iter_mut().zip(starts).for_each(|(range, start)| range.0 = start);
             }
         }
+    }
+}
+
+/// The ends of a band, and the spans of the probe rows.
+#[derive(Clone, Copy)]
+pub(crate) struct EndFilter<'a>(&'a Ends, &'a [Span]);
+
+impl<'a> EndFilter<'a> {
+    pub fn of(band: &'a Band, spans: &'a [Span]) -> Option<EndFilter<'a>> {
+        Some(EndFilter(band.ends.as_ref()?, spans))
+    }
+
+    /// As [`Ends::take`], for a probe row.
+    pub fn take(self, row: usize, range: &mut (u32, u32), most: usize, found: &mut Vec<u32>) {
+        self.0.take(range, self.1[row].end, most, found);
     }
 }
 
@@ -165,18 +196,13 @@ fn partition_points(values: &[i64], ranges: &[(u32, u32)], is_before: impl Fn(us
     open.map(|(start, _)| start)
 }
 
-/// The largest end up to each entry of its key.
-fn largest(starts: &[usize], entries: &[Entry], ends: &Integers<'_>) -> Vec<i64> {
-    let mut largest = Vec::with_capacity(entries.len());
-    for key in starts.array_windows().map(|[start, end]| &entries[*start..*end]) {
-        // Where ends are NULL nothing is known.
-        largest.extend(key.iter().scan(i64::MIN, |most, (_, row)| {
-            let row = *row as usize;
-            *most = (*most).max(if ends.valid.as_ref().is_none_or(|v| v.is_valid(row)) { ends.values[row] } else { i64::MIN });
-            Some(*most)
-        }));
+/// The value of a row, which may be inverted. A NULL, which passes no limit, is the least.
+fn value_or_least(values: &Integers<'_>, row: u32, inverts: bool) -> i64 {
+    match values.values[row as usize] {
+        _ if values.valid.as_ref().is_some_and(|valid| valid.is_null(row as usize)) => i64::MIN,
+        value if inverts => !value,
+        value => value,
     }
-    largest
 }
 
 impl Limits {
@@ -200,7 +226,10 @@ impl Limits {
         // What is nothing stays so: the other limits only make it less.
         set(&self.low, 1, |span, value| span.low = span.low.max(value))?;
         set(&self.high, -1, |span, value| span.high = span.high.min(value))?;
-        set(&self.end, 1, |span, value| span.end = value)?;
+        match self.is_end_below {
+            true => set(&self.end, -1, |span, value| span.end = !value)?,
+            false => set(&self.end, 1, |span, value| span.end = value)?,
+        }
         Some(spans)
     }
 }

@@ -7,7 +7,7 @@ use arrow::datatypes::UInt32Type;
 use stoa_plan::{DataType, Join};
 
 use super::Shape;
-use super::band::BandColumns;
+use super::band::BandValues;
 use super::extremes::Comparison;
 use super::keys::Probes;
 use super::parted::{Gathered, StoredSide, room};
@@ -17,6 +17,7 @@ use super::table::JoinTable;
 use crate::batch::canonical;
 use crate::batch::columns::distinct_bytes;
 use crate::expression::Expression;
+use crate::operators::aggregate::FEW;
 use crate::operators::sink::{Collected, Sink, in_order};
 use crate::{Batch, Bounds, Layout, LayoutColumn, QueryContext, Reservation, Result};
 
@@ -45,7 +46,7 @@ pub(crate) struct TablePlan {
     pub shape: Shape,
     pub has_residual: bool,
     pub comparison: Option<Comparison>,
-    pub band: Option<BandColumns>,
+    pub band: Option<BandValues>,
     /// The keys of equalities of which every match has one.
     pub alternatives: Vec<Expression>,
     pub null_equals_null: bool,
@@ -203,9 +204,14 @@ impl Sink for BuildSink<'_> {
         local.rows += batch.rows;
         collected.batches.push((order, batch));
         let held = room(collected.bytes, local.rows);
-        if self.plan.keys.is_empty() {
-            collected.reservation.resize(held)?;
-        } else if self.on_disk.get().is_some() || !self.ctx.hold(&mut collected.reservation, held)? && !self.ctx.is_little(held) {
+        let stays = match (self.plan.keys.is_empty(), self.plan.kept) {
+            (true, 0) => collected.reservation.resize(held).map(|()| true)?,
+            _ if self.on_disk.get().is_some() => false,
+            // One worker joins the chunks, so they are the last resort.
+            (true, _) if (!self.ctx.settings.spill || local.rows <= FEW) && collected.reservation.resize(held).is_ok() => true,
+            _ => self.ctx.hold(&mut collected.reservation, held)? || self.ctx.is_little(held),
+        };
+        if !stays {
             self.store(local, self.on_disk())?;
         }
         Ok(true)

@@ -10,7 +10,7 @@
 //!   that are there, which for probe rows in the order of the key walks through memory once;
 //! - **all**: every row, where there is no equality.
 
-use super::band::{Band, Span};
+use super::band::{Band, EndFilter, Span};
 use super::extremes::{Comparison, Extremes};
 use super::indexing::Indexer;
 use super::keys::Integers;
@@ -159,7 +159,7 @@ impl Index {
                 if cursor.left.is_empty() {
                     (cursor.left, cursor.share) = (vec![(0, *rows); codes.len()], 1);
                 }
-                in_rounds(cursor, wanted)
+                in_rounds(cursor, wanted, None)
             }
             Index::All(rows) => all_pairs((*rows).min(most), codes.len(), cursor, wanted.limit),
             Index::Identity(_) | Index::DenseUnique(_) => (unique::pairs(unique::rows(self, codes, 0)).0, false),
@@ -169,10 +169,11 @@ impl Index {
                     let entries = || cursor.left.iter().map(|(start, end)| (end - start) as usize).sum::<usize>();
                     cursor.share = u32::from(wanted.matched.is_some() && entries() > MANY_ROWS * codes.len());
                 }
-                if cursor.share == 0 {
-                    return expand(cursor, rows, wanted.limit);
-                }
-                let (mut pairs, more) = in_rounds(cursor, wanted);
+                let (mut pairs, more) = match (cursor.share, band.and_then(|(band, spans)| EndFilter::of(band, spans))) {
+                    (0, None) => return expand(cursor, rows, wanted.limit),
+                    (0, Some(ends)) => with_passing_ends(cursor, wanted.limit, ends),
+                    (_, ends) => in_rounds(cursor, wanted, ends),
+                };
                 pairs.build.iter_mut().for_each(|entry| *entry = rows[*entry as usize]);
                 (pairs, more)
             }
@@ -220,25 +221,41 @@ pub(crate) fn pairs_of_build_row(rows: usize, probes: usize, cursor: &mut Cursor
 
 /// The next pairs of probe rows that have no match so far with their entries: twice as many a row in each round, so that a row costs at most
 /// twice the pairs up to its first match.
-fn in_rounds(cursor: &mut Cursor, wanted: Wanted<'_>) -> (Pairs, bool) {
+fn in_rounds(cursor: &mut Cursor, wanted: Wanted<'_>, ends: Option<EndFilter<'_>>) -> (Pairs, bool) {
     let is_matched = |row: usize| wanted.matched.is_some_and(|matched| matched[row / 64] >> (row % 64) & 1 == 1);
     let mut pairs = Pairs::default();
     while pairs.probe.len() < wanted.limit
-        && let Some((start, end)) = cursor.left.get_mut(cursor.row)
+        && let Some(range) = cursor.left.get_mut(cursor.row)
     {
         if is_matched(cursor.row) {
-            *start = *end;
+            range.0 = range.1;
+        } else if let Some(ends) = ends {
+            ends.take(cursor.row, range, cursor.share as usize, &mut pairs.build);
+        } else {
+            let next = range.1.min(range.0.saturating_add(cursor.share));
+            pairs.build.extend(std::mem::replace(&mut range.0, next)..next);
         }
-        let next = (*end).min(start.saturating_add(cursor.share));
-        pairs.build.extend(*start..next);
         pairs.probe.resize(pairs.build.len(), cursor.row as u32);
-        (*start, cursor.row) = (next, cursor.row + 1);
+        cursor.row += 1;
     }
     if cursor.row < cursor.left.len() {
         return (pairs, true);
     }
     (cursor.row, cursor.share) = (0, cursor.share.saturating_mul(2).min(u32::try_from(wanted.limit).unwrap_or(u32::MAX)));
     (pairs, cursor.left.iter().any(|(start, end)| start < end))
+}
+
+/// The next pairs of probe rows with those of their entries whose ends pass.
+fn with_passing_ends(cursor: &mut Cursor, limit: usize, ends: EndFilter<'_>) -> (Pairs, bool) {
+    let mut pairs = Pairs::default();
+    while pairs.build.len() < limit
+        && let Some(range) = cursor.left.get_mut(cursor.row)
+    {
+        ends.take(cursor.row, range, limit - pairs.build.len(), &mut pairs.build);
+        pairs.probe.resize(pairs.build.len(), cursor.row as u32);
+        cursor.row += usize::from(range.0 == range.1);
+    }
+    (pairs, cursor.row < cursor.left.len())
 }
 
 /// The next pairs of probe rows with the entries that are left to them.

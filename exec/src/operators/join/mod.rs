@@ -9,6 +9,7 @@ mod assemble;
 pub(crate) mod band;
 mod bucketing;
 pub(crate) mod build;
+mod ends;
 pub(crate) mod extremes;
 pub(crate) mod hashed;
 pub(crate) mod index;

@@ -1,5 +1,7 @@
 //! Joins whose build side does not fit memory: the rows of both sides wait on disk in parts by their keys, and the join is made part by part.
 //!
+//! Rows that no key divides, because most have the same one or the join has none, are built in chunks. Each chunk sees all probe rows.
+//!
 //! A spilled build side still publishes its runtime filters.
 
 use std::sync::Arc;
@@ -28,6 +30,9 @@ use crate::{Batch, Error, Layout, QueryContext, Reservation, Result};
 const ROOM: usize = 3;
 /// Bytes of an index for each row.
 const INDEX: usize = 24;
+
+/// A share of more bits that is still too large is mostly one key.
+const DIVIDED_BITS: u32 = 6;
 
 /// What a join table of so many rows takes at most while it is made.
 pub(crate) fn room(bytes: usize, rows: usize) -> usize {
@@ -80,7 +85,7 @@ impl StoredSide {
             self.null_keys.store(true, Ordering::Relaxed);
         }
         gathered.ranks.extend(&self.partitioning.parts(&keys, batch.rows)?);
-        gathered.bytes += distinct_bytes(&batch);
+        gathered.bytes += distinct_bytes(&batch).max(batch.rows);
         gathered.batches.push(batch);
         if gathered.bytes < self.ctx.piece() { Ok(()) } else { self.flush(gathered) }
     }
@@ -129,25 +134,32 @@ impl StoredSide {
         )
     }
 
-    /// The build rows of a share of a part, with the memory for their table; `None` if they do not fit.
-    fn share(&self, pieces: &[Stored], share: Share) -> Result<Option<(Batch, Reservation)>> {
+    /// Whether a share that does not fit is built in chunks, instead of being divided.
+    fn has_chunks(&self, share: Share) -> bool {
+        self.keys.is_empty() || share.bits > DIVIDED_BITS
+    }
+
+    /// Takes the build rows of a share from the start of `pieces` for as long as their table fits, and reserves its memory.
+    fn take(&self, pieces: &mut &[Stored], share: Share) -> Result<(Vec<Batch>, Reservation)> {
         let (mut batches, mut bytes, mut rows) = (vec![], 0, 0);
         let mut reservation = self.ctx.memory.reserve("a join");
-        for stored in pieces {
+        while let [stored, rest @ ..] = *pieces {
             let batch = self.read(stored, share)?;
-            bytes += distinct_bytes(&batch);
-            rows += batch.rows;
-            batches.push(batch);
-            let (held, spill) = (room(bytes, rows), self.ctx.settings.spill);
-            if !share.is_divisible() {
-                reservation.resize(held)?;
-            } else if spill && share.bits < 2 && rows > FEW
-                || !spill && !self.ctx.is_little(held) && !self.ctx.hold(&mut reservation, held)?
-            {
-                return Ok(None);
+            let held = room(bytes + distinct_bytes(&batch), rows + batch.rows);
+            let fits = match (self.has_chunks(share), self.ctx.settings.spill) {
+                _ if batch.rows == 0 => true,
+                (true, _) if rows == 0 => reservation.resize(held).map(|()| true)?,
+                (true, true) => rows as u64 <= self.rows.load(Ordering::Relaxed) / 3,
+                (false, true) => share.bits >= 2 || rows + batch.rows <= FEW,
+                (_, false) => self.ctx.is_little(held) || self.ctx.hold(&mut reservation, held)?,
+            };
+            if !fits {
+                break;
             }
+            (*pieces, bytes, rows) = (rest, bytes + distinct_bytes(&batch), rows + batch.rows);
+            batches.push(batch);
         }
-        Ok(Some((concat_batches(&batches, &self.layout)?, reservation)))
+        Ok((batches, reservation))
     }
 }
 
@@ -187,6 +199,32 @@ impl Sink for StoredProbe {
     }
 }
 
+/// The probe rows of a share that have a match in the chunks so far.
+struct Matches {
+    /// A mask for each piece.
+    masks: Vec<Vec<u64>>,
+    memory: Reservation,
+    /// Whether the current chunk is the last one, which decides the fate of the probe rows.
+    is_final: bool,
+}
+
+impl Matches {
+    fn new(ctx: &QueryContext) -> Matches {
+        Matches { masks: vec![], memory: ctx.memory.reserve("a join"), is_final: false }
+    }
+
+    /// Adds earlier matches to those of a piece in the current chunk, and keeps them for the next.
+    fn merge(&mut self, piece: usize, matched: &mut [u64]) -> Result<()> {
+        matched.iter_mut().zip(self.masks.get(piece).into_iter().flatten()).for_each(|(own, earlier)| *own |= earlier);
+        if !self.is_final {
+            self.masks.resize(self.masks.len().max(piece + 1), vec![]);
+            self.memory.grow(size_of_val(matched).saturating_sub(size_of_val(&self.masks[piece][..])))?;
+            matched.clone_into(&mut self.masks[piece]);
+        }
+        Ok(())
+    }
+}
+
 /// The rows of a join, made part by part.
 pub(crate) struct LaterJoin {
     build: Arc<StoredBuild>,
@@ -213,14 +251,18 @@ impl LaterJoin {
             return Ok(());
         }
         let mut work = |share, [built, probed]: &[Vec<Stored>; 2]| {
-            let Some((rows, reservation)) = self.build.side.share(built, share)? else { return Ok(None) };
-            let mut table = self.build.plan.table(&self.build.side.ctx, rows, reservation)?;
-            // What marks depend on is in other parts too.
-            table.null_keys = self.build.side.null_keys.load(Ordering::Relaxed);
-            table.is_empty = self.build.side.rows.load(Ordering::Relaxed) == 0;
-            table.probed = AtomicBool::new(self.probe.rows.load(Ordering::Relaxed) > 0);
-            table.probed_null = AtomicBool::new(self.probe.null_keys.load(Ordering::Relaxed));
-            self.joined(context, probed, share, &Probe::new(self.how.clone(), Arc::new(table)), each).map(Some)
+            let (mut built, mut matches) = (&built[..], Matches::new(&self.probe.ctx));
+            loop {
+                let (rows, reservation) = self.build.side.take(&mut built, share)?;
+                if !built.is_empty() && !self.build.side.has_chunks(share) {
+                    return Ok(None);
+                }
+                matches.is_final = built.is_empty();
+                let more = self.joined(context, (probed, share), &self.probe_of(rows, reservation)?, &mut matches, each)?;
+                if !more || built.is_empty() {
+                    return Ok(Some(more));
+                }
+            }
         };
         let rewrite = |share, [built, probed]: &[Vec<Stored>; 2]| {
             Ok([self.build.side.rewritten(built, share)?, self.probe.rewritten(probed, share)?])
@@ -228,13 +270,27 @@ impl LaterJoin {
         Share::default().each(&sides, &mut work, &rewrite).map(drop)
     }
 
+    /// The probe of some build rows.
+    fn probe_of(&self, batches: Vec<Batch>, reservation: Reservation) -> Result<Probe> {
+        let (side, plan) = (&self.build.side, &self.build.plan);
+        let rows = concat_batches(&batches, &side.layout)?;
+        drop(batches);
+        let mut table = plan.table(&side.ctx, rows, reservation)?;
+        // What marks depend on is in other parts too.
+        table.null_keys = side.null_keys.load(Ordering::Relaxed);
+        table.is_empty = side.rows.load(Ordering::Relaxed) == 0;
+        table.probed = AtomicBool::new(self.probe.rows.load(Ordering::Relaxed) > 0);
+        table.probed_null = AtomicBool::new(self.probe.null_keys.load(Ordering::Relaxed));
+        Ok(Probe::new(self.how.clone(), Arc::new(table)))
+    }
+
     /// Probes with the rows of a share; false if no more rows are wanted.
     fn joined(
         &self,
         context: OperatorContext<'_>,
-        pieces: &[Stored],
-        share: Share,
+        (pieces, share): (&[Stored], Share),
         probe: &Probe,
+        matches: &mut Matches,
         each: &mut Each<'_>,
     ) -> Result<bool> {
         let mut started = Instant::now();
@@ -246,16 +302,23 @@ impl LaterJoin {
             Ok::<_, Error>(more)
         };
         let mut state = probe.state();
-        for stored in pieces {
+        for (piece, stored) in pieces.iter().enumerate() {
             let batch = self.probe.read(stored, share)?;
             if batch.rows == 0 {
                 continue;
             }
             probe.begin(&mut state, batch)?;
-            while let Some(batch) = probe.next(&mut state)? {
+            while let Some(batch) = probe.next_pairs(&mut state)? {
                 if !out(batch)? {
                     return Ok(false);
                 }
+            }
+            matches.merge(piece, state.matched())?;
+            if matches.is_final
+                && let Some(batch) = probe.next(&mut state)?
+                && !out(batch)?
+            {
+                return Ok(false);
             }
         }
         if let Some(tail) = probe.tail() {

@@ -57,6 +57,9 @@ impl Partitioning {
 
     /// The part of each row.
     pub fn parts(&self, keys: &[ArrayRef], rows: usize) -> Result<Vec<u64>> {
+        if keys.is_empty() {
+            return Ok(vec![0; rows]);
+        }
         let last = self.parts as u64 - 1;
         let Some((least, bits)) = self.range else { return Ok(elementwise::map(&self.hashes(keys, rows)?, |hash| hash & last)) };
         let key = keys

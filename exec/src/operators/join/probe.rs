@@ -88,6 +88,13 @@ pub(crate) struct ProbeState {
     phase: Phase,
 }
 
+impl ProbeState {
+    /// The mask of the probe rows with a match, if their fate depends on that.
+    pub fn matched(&mut self) -> &mut [u64] {
+        &mut self.matched
+    }
+}
+
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Phase {
     Pairs,
@@ -158,14 +165,22 @@ impl Probe {
         }
     }
 
-    /// The next output batch of the batch that was begun.
-    pub fn next(&self, state: &mut ProbeState) -> Result<Option<Batch>> {
+    /// The next output pairs of the batch that was begun.
+    pub fn next_pairs(&self, state: &mut ProbeState) -> Result<Option<Batch>> {
         while state.phase == Phase::Pairs {
             // A residual may drop all of a very long list of candidates before there is anything to give out.
             self.how.cancel.check()?;
             if let Some(batch) = self.pairs(state)? {
                 return Ok(Some(batch));
             }
+        }
+        Ok(None)
+    }
+
+    /// The next output batch of the batch that was begun: its pairs, and then the rows that are output by their fate.
+    pub fn next(&self, state: &mut ProbeState) -> Result<Option<Batch>> {
+        if let Some(pairs) = self.next_pairs(state)? {
+            return Ok(Some(pairs));
         }
         if state.phase == Phase::Rest {
             state.phase = Phase::Done;

@@ -1,10 +1,10 @@
 //! The values in a join condition that build rows can be in the order of, and their limits.
 
 use stoa_plan::optimizer::is_volatile;
-use stoa_plan::{BinaryOp, DataType, Expr, Join, Side, Value};
+use stoa_plan::{BinaryOp, DataType, Expr, Join, Side};
 
-use super::distance::{Distance, compared_as, distances, holds};
-use crate::operators::join::band::{Limit, Limits};
+use super::distance::{Distance, compared_as, distances};
+use crate::operators::join::band::{BandValues, Limit, Limits};
 use crate::query::executor::Executor;
 use crate::{Layout, Result};
 
@@ -21,11 +21,11 @@ struct Comparison {
 
 /// The values that build rows are in the order of, and the limits that probe rows set.
 pub(super) struct Bands {
-    pub value: Expr,
-    pub end: Option<Expr>,
+    value: Expr,
     low: Option<Comparison>,
     high: Option<Comparison>,
-    least_end: Option<Comparison>,
+    /// A limit of another value.
+    end: Option<Comparison>,
     cover_all: bool,
 }
 
@@ -46,11 +46,21 @@ impl Bands {
         let upper = all.iter().find(|c| highs(&c.build).is_some());
         let lower = all.iter().find(|c| lows(&c.build).is_some());
         let value = both.or(upper).or(lower)?.build.clone();
-        let end = lower.filter(|_| both.is_none() && upper.is_some()).map(|c| c.build.clone());
+        let end = lower.into_iter().chain(&all).find(|c| both.is_none() && c.build != value).cloned();
         let (low, high) = (lows(&value), highs(&value));
         let exact = low.iter().chain(&high).filter(|limit| limit.margin.is_none()).count();
         let cover_all = exact == conjuncts.len() && compares_as_integer(value.data_type());
-        Some(Bands { least_end: end.as_ref().and_then(lows), value, end, low, high, cover_all })
+        Some(Bands { value, low, high, end, cover_all })
+    }
+
+    fn is_end_below(&self) -> bool {
+        self.end.as_ref().is_some_and(|end| matches!(end.op, BinaryOp::Lt | BinaryOp::LtEq))
+    }
+
+    /// The values over the columns of the build side.
+    pub fn values(&self, exec: &Executor<'_>, build: &Layout) -> Result<BandValues> {
+        let end = self.end.as_ref().map(|end| exec.compile(&end.build, build)).transpose()?;
+        Ok(BandValues { value: exec.compile(&self.value, build)?, end, is_end_below: self.is_end_below() })
     }
 
     /// The limits over the columns of the probe side.
@@ -61,8 +71,9 @@ impl Bands {
             let is_inside = matches!(op, BinaryOp::GtEq | BinaryOp::LtEq) || value.data_type() == DataType::Utf8;
             Ok(Some(Limit { value: exec.compile(&value, probe)?, is_inside, margin }))
         };
-        let (low, high, end) = (compiled(self.low)?, compiled(self.high)?, compiled(self.least_end)?);
-        Ok(Limits { low, high, end, cover_all: self.cover_all })
+        let is_end_below = self.is_end_below();
+        let (low, high, end) = (compiled(self.low)?, compiled(self.high)?, compiled(self.end)?);
+        Ok(Limits { low, high, end, is_end_below, cover_all: self.cover_all })
     }
 }
 
@@ -101,30 +112,8 @@ fn oriented(join: &Join, side: Side, (left, op, right): (&Expr, BinaryOp, &Expr)
     // Wide decimals are in order as long as their values fit 64 bits.
     let others = matches!(ty, DataType::Decimal { .. } | DataType::Float32 | DataType::Float64 | DataType::Utf8);
     let fits = compares_as_integer(ty) || others;
-    (fits && is_plain(&build) && !is_volatile(&probe)).then_some(Comparison { build, op, probe, margin })
-}
-
-/// Whether a value is a column, which may be shifted by a constant, or a DOUBLE made of columns. Others might fail in rows that no pair has.
-fn is_plain(expr: &Expr) -> bool {
-    let is_float = |expr: &Expr| matches!(expr.data_type(), DataType::Float32 | DataType::Float64);
-    let is_zero = |expr: &Expr| match expr {
-        Expr::Literal(literal) => literal.value == Value::Float(0.0),
-        _ => true,
-    };
-    match expr {
-        Expr::Column(..) => true,
-        Expr::Literal(literal) => literal.value != Value::Null && is_float(expr),
-        Expr::Cast { input, .. } if is_float(expr) && input.data_type().is_numeric() => is_plain(input),
-        Expr::Binary { op: BinaryOp::Add | BinaryOp::Sub | BinaryOp::Mul, left, right, .. } if is_float(expr) => {
-            is_plain(left) && is_plain(right)
-        }
-        Expr::Binary { op: BinaryOp::Div, left, right, .. } if is_float(expr) => is_plain(left) && !is_zero(right),
-        Expr::Cast { input, ty, .. } => holds(*ty, input.data_type()) && is_plain(input),
-        Expr::Binary { op: BinaryOp::Add | BinaryOp::Sub, left, right, .. } => {
-            is_plain(left) && matches!(**right, Expr::Literal(_))
-        }
-        _ => false,
-    }
+    let is_stable = !is_volatile(&build) && !is_volatile(&probe);
+    (fits && is_stable && !build.columns().is_empty()).then_some(Comparison { build, op, probe, margin })
 }
 
 /// Whether values of a type compare as the integers of 64 bits that they are stored as.

@@ -8,7 +8,6 @@ use stoa_plan::{ColumnId, DataType, Expr, Field, Join, JoinKind, Plan, Side};
 use super::band::Bands;
 use super::{Built, alternatives, side_key, swap};
 use crate::context::profile::LocalCounts;
-use crate::operators::join::band::BandColumns;
 use crate::operators::join::build::{BuildRows, BuildSink, TablePlan};
 use crate::operators::join::extremes::Comparison;
 use crate::operators::join::keys::Probes;
@@ -18,7 +17,7 @@ use crate::operators::join::{Fate, Shape};
 use crate::operators::project::Output;
 use crate::pipeline::{Operator, Pipeline, Stage};
 use crate::query::executor::{Executor, Scope};
-use crate::{Error, Layout, LayoutColumn, Result};
+use crate::{Layout, LayoutColumn, Result};
 
 /// Which side of a join is built, and whether the other one may be if this one has far more rows.
 #[derive(Clone, Copy, Debug)]
@@ -115,18 +114,7 @@ fn input(exec: &Executor<'_>, plan: &Plan, join: &Join, side: Side, scope: &Scop
         let at = key_column(exec, &side_key(pair, side), layout, (&mut outputs, &mut columns))?;
         keys.push((at, columns.columns[at].field.ty));
     }
-    let mut add = |value: &Expr| {
-        let expression = exec.compile(value, &pipeline.layout)?;
-        let id = ColumnId(u32::MAX / 2 - columns.columns.len() as u32);
-        let field = Field { id, name: "compared".into(), ty: expression.data_type(), nullable: true };
-        columns.columns.push(LayoutColumn::new(field, expression.bounds()));
-        outputs.push(Output::Computed(expression));
-        Ok::<_, Error>(columns.columns.len() - 1)
-    };
-    let band = match Bands::of(join, side) {
-        Some(bands) => Some(BandColumns { value: add(&bands.value)?, end: bands.end.as_ref().map(&mut add).transpose()? }),
-        None => None,
-    };
+    let band = Bands::of(join, side).map(|bands| bands.values(exec, &columns)).transpose()?;
     pipeline.layout = columns.clone();
     pipeline.stages.push(Stage { node: plan.id, operator: Operator::Project(outputs), counted: false });
     let shape = Shape::of(join, side);

@@ -152,7 +152,7 @@ pub(super) fn compared_as(a: DataType, b: DataType) -> Option<DataType> {
 }
 
 /// Whether a type of integers or decimals has all values of another one.
-pub(super) fn holds(ty: DataType, other: DataType) -> bool {
+fn holds(ty: DataType, other: DataType) -> bool {
     let ranges = bounds::of_type(ty).zip(bounds::of_type(other)).filter(|_| ty.is_numeric() && other.is_numeric());
     let unit = u32::try_from(bounds::scale(ty) - bounds::scale(other)).ok().and_then(bounds::power_of_ten);
     ranges.zip(unit).is_some_and(|((wide, narrow), unit)| wide.0 / unit <= narrow.0 && narrow.1 <= wide.1 / unit)
