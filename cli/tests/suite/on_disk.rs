@@ -117,6 +117,36 @@ fn running_strings_and_lists_larger_than_memory_are_streamed() {
 }
 
 #[test]
+fn build_sides_that_no_key_divides_are_joined_in_chunks() {
+    let folder = tempfile::tempdir().unwrap();
+    let tables = "CREATE TABLE a AS SELECT i, CASE WHEN i % 20000 = 0 THEN 0 ELSE -i END AS k FROM range(200000) r (i);
+        CREATE TABLE b AS SELECT i, CASE WHEN i % 10 = 0 THEN i ELSE 0 END AS k, repeat('x', 60) || i AS s FROM range(100000) r (i)";
+    let queries = [
+        "SELECT count(*), sum(a.i), sum(length(s)) FROM a JOIN b USING (k)",
+        "SELECT count(*), count(a.i), sum(length(s)) FROM a FULL JOIN b ON a.k = b.k AND (a.i + b.i) % 70000 = 60001",
+        "SELECT count(*), sum(length(s)) FROM a LEFT JOIN b ON a.i >= 3 * b.i AND a.i <= 3 * b.i + 1",
+        "SELECT count(*), sum(a.i) FROM a ANTI JOIN b ON a.i >= 3 * b.i AND a.i <= 3 * b.i + length(s) % 2",
+    ];
+    let large = engine(folder.path(), 4 << 30);
+    large.run(tables, &CancelToken::default(), &mut |_| Ok(())).unwrap();
+    let expected = queries.map(|sql| rows(&large, sql));
+    drop(large);
+    let small = engine(folder.path(), 12 << 20);
+    for (sql, expected) in queries.iter().zip(expected) {
+        assert_eq!(rows(&small, sql), expected, "{sql}");
+        assert!(explained(&small, sql).contains("build side on disk"), "{sql}");
+    }
+}
+
+#[test]
+fn a_recursion_larger_than_memory_finds_each_row_once() {
+    // Each number is reached from its parent, and again from its children.
+    let step = "SELECT m, repeat('x', 60) || m FROM (SELECT unnest([2 * n, 2 * n + 1, n // 2]) AS m FROM c) WHERE m BETWEEN 1 AND 200000";
+    let sql = format!("WITH RECURSIVE c (n, s) AS (SELECT 1::BIGINT, repeat('x', 60) || 1 UNION {step}) SELECT * FROM c");
+    assert_eq!(streamed_rows(12 << 20, &sql), 200_000);
+}
+
+#[test]
 #[ignore = "full tier"]
 fn a_million_strings_are_grouped_sorted_and_joined_in_64_mib() {
     let folder = tempfile::tempdir().unwrap();
