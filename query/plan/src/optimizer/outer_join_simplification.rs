@@ -135,12 +135,17 @@ fn only_unmatched(at: usize, items: &[Item], conjuncts: &[Expr]) -> Option<usize
         Expr::Unary { op: UnaryOp::IsNull, input } => input.as_column().filter(|id| own.contains(id)),
         _ => None,
     };
-    // What is equal to something is NULL only where nothing was, as is a column that is declared NOT NULL.
+    // A column that the join condition needs is NULL only where nothing matched, as is one that is declared NOT NULL.
     let is_declared = |id: &ColumnId| match &items[at].0.node {
         Node::Scan(scan) => scan.columns.iter().any(|column| column.field.id == *id && !column.field.nullable),
         _ => false,
     };
-    let matched = |id: &ColumnId| is_declared(id) || dependent.on.iter().any(|(_, right)| right.as_column() == Some(*id));
+    let matched = |id: &ColumnId| {
+        let null = HashSet::from([*id]);
+        is_declared(id)
+            || dependent.on.iter().any(|(_, right)| is_null(right, &null))
+            || dependent.residual.as_ref().is_some_and(|residual| drops(residual, &null))
+    };
     let found = conjuncts.iter().position(|conjunct| tests(conjunct).as_ref().is_some_and(matched))?;
     let reads = |expr: &Expr| expr.columns().iter().any(|id| own.contains(id));
     let others = items.iter().enumerate().filter(|(other, _)| *other != at).filter_map(|(_, (_, dependent))| dependent.as_ref());
