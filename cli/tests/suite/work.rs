@@ -42,6 +42,7 @@ fn rows_that_no_answer_needs_are_not_read() {
         ("SELECT sum(s) AS n FROM (SELECT (SELECT sum(id) FROM t u WHERE u.k = t.k) AS s FROM t ORDER BY id LIMIT 3) g", 600_006),
         ("WITH p AS (SELECT CAST(3 AS BIGINT) AS most) SELECT sum(id) AS n FROM t, p WHERE id < most", 3),
         ("SELECT count(*) AS n FROM t FULL JOIN few USING (k) WHERE k = 7", 2),
+        ("SELECT sum(b.id) AS n FROM t a ASOF JOIN t b ON a.k = b.k AND a.id > b.id WHERE a.k = 7", 7),
         // Thresholds of sorts by a computed key, and by further keys where the first one has ties.
         ("SELECT sum(id + length(name)) AS n FROM (SELECT * FROM t ORDER BY id % 1000 * 1000000 + id LIMIT 2) f", 1015),
         ("SELECT sum(id + length(name)) AS n FROM (SELECT * FROM t ORDER BY k % 2, id DESC LIMIT 2) f", 800_016),
@@ -138,6 +139,88 @@ fn joins_by_a_distance_look_at_a_range_of_rows() {
         let plan = place.csv(&format!("EXPLAIN ANALYZE {query}"));
         assert!(plan.contains("in the order of a value"), "{plan}");
     }
+}
+
+#[test]
+fn range_joins_take_any_bounds_and_two_inequalities() {
+    let place = Place::new();
+    let end = "CASE WHEN i = 3 THEN 1000000 WHEN i % 17 = 0 THEN NULL ELSE i + i % 5 END";
+    place.csv(&format!(
+        "CREATE TABLE t AS SELECT i, nullif(i * 37 % 101, 9) AS x, {end} AS e, concat(i % 50) AS s FROM range(300) r (i)"
+    ));
+    for condition in [
+        "a.i >= b.i AND a.i < b.i + b.x % 4",
+        "a.i >= b.i AND a.i <= b.e",
+        "a.i * 0.5e0 BETWEEN b.x - 0.1 AND b.x + 0.1",
+        "abs(a.x - 50) > length(b.s) * b.x AND a.e IS NOT NULL",
+        "a.i < b.i AND a.x > b.x",
+        "a.i < b.i AND a.x < b.x",
+        "a.e >= b.e AND a.x >= b.x",
+        "a.i % 3 = b.i % 3 AND a.x <= b.x AND upper(a.s) < upper(b.s)",
+    ] {
+        for join in ["JOIN", "FULL JOIN", "SEMI JOIN", "ANTI JOIN"] {
+            let query = |on: &str| format!("SELECT count(*), sum(a.i * a.x) FROM t a {join} t b ON {on}");
+            let of_all_pairs = place.csv(&query(&format!("CASE WHEN {condition} THEN 1 ELSE 0 END + a.i = a.i + 1")));
+            assert_eq!(place.csv(&query(condition)), of_all_pairs, "{join} {condition}");
+        }
+        let plan = place.csv(&format!("EXPLAIN ANALYZE SELECT sum(a.i + b.i) FROM t a JOIN t b ON {condition}"));
+        assert!(plan.contains("in the order of a value"), "{plan}");
+    }
+    // No pair has the row whose bound overflows.
+    place.csv("CREATE TABLE b AS SELECT i % 2 AS k, i AS x FROM range(40) r (i) UNION ALL SELECT -1, 9223372036854775807");
+    assert_eq!(place.csv("SELECT count(*) AS n FROM t LEFT JOIN b ON t.i * 2 = b.k AND t.i + 30 < b.x + 1"), "n\n304\n");
+}
+
+#[test]
+fn recursions_build_their_invariant_inputs_once() {
+    let place = Place::new();
+    place.csv("CREATE TABLE t AS SELECT i AS id, i + 10 AS parent, i % 7 AS x FROM range(3000) r (i)");
+    let numbered = "(SELECT row_number() OVER (ORDER BY id) - 1 AS id, parent, x FROM t)";
+    for (step, expected) in [
+        ("SELECT parent, n + x FROM t JOIN c ON id = at".to_owned(), "301,899"),
+        (format!("SELECT parent, n + x FROM c JOIN {numbered} w ON id = at"), "301,899"),
+        ("SELECT a.parent, n + b.x FROM c JOIN t a ON a.id = at JOIN t b ON b.id = a.id".to_owned(), "301,899"),
+        ("SELECT at + 500, n + coalesce(x, 100) FROM c LEFT JOIN t ON id = at WHERE at < 4000".to_owned(), "9,217"),
+        ("SELECT at + 1, n FROM c WHERE at NOT IN (SELECT id FROM t WHERE x = 6)".to_owned(), "7,0"),
+    ] {
+        let query =
+            format!("WITH RECURSIVE c (at, n) AS (SELECT 0, 0 UNION ALL {step}) SELECT count(*) AS k, max(n) AS n FROM c");
+        assert_eq!(place.csv(&query), format!("k,n\n{expected}\n"), "{step}");
+    }
+    let plan = |filter: &str| {
+        let step = format!("SELECT parent FROM c JOIN (SELECT * FROM t WHERE {filter}) f ON id = at");
+        place.csv(&format!("EXPLAIN ANALYZE WITH RECURSIVE c (at) AS (SELECT 0 UNION ALL {step}) SELECT count(*) FROM c"))
+    };
+    assert!(plan("x < 9").contains("invariant inputs built once"));
+    assert!(!plan("x < 9 + random()").contains("invariant inputs built once"));
+}
+
+#[test]
+fn a_left_join_that_keeps_only_rows_without_a_later_one_is_an_anti_join() {
+    let place = Place::new();
+    place.csv("CREATE TABLE t AS SELECT i % 3 AS k, nullif(i, 8) AS ts FROM range(9) r (i)");
+    let query =
+        |on: &str| format!("SELECT a.ts FROM t a LEFT JOIN t b ON a.k = b.k AND {on} WHERE b.ts IS NULL ORDER BY 1 NULLS LAST");
+    assert_eq!(place.csv(&query("b.ts > a.ts")), "ts\n5\n6\n7\n\n");
+    assert!(place.csv(&format!("EXPLAIN {}", query("b.ts > a.ts"))).to_lowercase().contains("anti"));
+    // Here a match can have a NULL.
+    assert_eq!(place.csv(&query("coalesce(b.ts, 8) > a.ts")), "ts\n2\n5\n6\n7\n\n");
+}
+
+#[test]
+fn a_filter_on_an_asof_key_does_not_fail_for_rows_of_the_other_table() {
+    let tables = "(VALUES (5, 2)) l (k, ts) ASOF JOIN (VALUES (0, 1), (5, 1)) r (k, ts) ON l.k = r.k AND l.ts >= r.ts";
+    assert_eq!(Place::new().csv(&format!("SELECT r.ts FROM {tables} WHERE 100 // l.k > 1")), "ts\n1\n");
+}
+
+#[test]
+fn distinct_on_ranks_each_row_once() {
+    let place = Place::new();
+    place.csv("CREATE TABLE t AS SELECT i AS id, nullif(i % 3, 0) AS k, i // 6 AS day, 'row ' || i AS s FROM range(12) r (i)");
+    let query = "SELECT DISTINCT ON (k) k, id, s FROM t ORDER BY k NULLS FIRST, day DESC, id";
+    assert_eq!(place.csv(query), "k,id,s\n,6,row 6\n1,7,row 7\n2,8,row 8\n");
+    let plan = place.csv(&format!("EXPLAIN {query}"));
+    assert!(plan.contains("row_number") && !plan.contains("first_value"), "{plan}");
 }
 
 #[test]

@@ -6,7 +6,7 @@
 use sqlparser::ast::{Expr as Ast, Value as Written};
 use stoa_plan::{
     AggregateFunction, BinaryOp, DataType, Expr, Field, Frame, FrameBound, FrameUnits, JoinKind, Plan, SortKey, UnaryOp,
-    WindowCall, WindowFunction,
+    WindowCall, WindowFunction, barrier,
 };
 
 use super::from::Source;
@@ -15,7 +15,7 @@ use super::join::pair;
 use super::operators::balanced;
 use super::scope::Visible;
 use super::windows::Call;
-use super::{Plans, Relation, boolean, column, common_type, filter, integer, null, project};
+use super::{Plans, Relation, boolean, column, common_type, extended, filter, integer, null, project};
 use crate::SqlError;
 use crate::rewrite::asof;
 
@@ -102,6 +102,7 @@ impl Plans<'_, '_> {
         let old = [left.fields(), right.fields()];
         let condition = Condition::of(parts, &old[0], &old[1])?;
         let op = condition.order.0;
+        let keys: Vec<Expr> = condition.equal.iter().map(|(key, _)| key.clone()).collect();
         let both = self.both(left, right, condition)?;
         let number = self.number_of_right(op, &both);
         let group: Vec<Expr> = both.keys.iter().chain([&number.field]).map(column).collect();
@@ -112,9 +113,17 @@ impl Plans<'_, '_> {
             let (left, right) = (Box::new(kept), Box::new(is_of(&calls[0].field, 0)));
             kept = Expr::Binary { op: BinaryOp::And, left, right, ty: DataType::Bool };
         }
-        let new: Vec<Field> = both.columns[0].iter().chain(calls.iter().skip(1).map(|call| &call.field)).cloned().collect();
+        // A key is computed from the column that partitions the windows, so that filters on it reach both tables.
+        let (mut new, mut computed) = (both.columns[0].clone(), vec![]);
+        for (old, new) in old[0].iter().zip(&mut new) {
+            if let Some((_, key)) = keys.iter().zip(&both.keys).find(|(key, own)| **key == column(old) && own.ty == old.ty) {
+                *new = self.columns.field(&old.name, old.ty, true);
+                computed.push((new.clone(), column(key)));
+            }
+        }
+        new.extend(calls.iter().skip(1).map(|call| call.field.clone()));
         let plan = self.with_windows(both.plan, vec![number]);
-        let plan = filter(self.with_windows(plan, calls), kept);
+        let plan = extended(barrier::above(filter(self.with_windows(plan, calls), kept)), computed);
         let mut map = vec![];
         for (old, new) in old.iter().flatten().zip(&new) {
             self.columns.note_value(new, &column(old), self.settings.dialect);

@@ -34,6 +34,7 @@ mod conversion;
 mod defined;
 mod definitions;
 mod dependencies;
+mod distinct_on;
 mod elements;
 mod expression;
 mod external;

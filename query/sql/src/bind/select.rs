@@ -5,14 +5,13 @@ use std::ops::ControlFlow;
 
 use sqlparser::ast::{Distinct, Expr as Ast, Ident, OrderByExpr, Select, SelectFlavor, SelectItem, Spanned, TopQuantity};
 use stoa_error::Cause;
-use stoa_plan::{AggregateCall, AggregateFunction, ColumnId, DataType, Expr, Field, Generate, Plan, SortKey, barrier};
+use stoa_plan::{ColumnId, DataType, Expr, Field, Generate, Plan, SortKey, barrier};
 
 use super::grouping::replace_keys;
 use super::literals::cast;
 use super::order::{self, Count, Rows, position};
 use super::query::text_name;
 use super::scope::{Clause, Scope, Waiting, matches};
-use super::set_operations::grouped;
 use super::windows::Call;
 use super::{Expressions, Plans, Queries, Relation, Scopes, clauses, column, filter, mysql, placed, project, wanted, windows};
 use crate::Dialect;
@@ -403,39 +402,6 @@ impl Plans<'_, '_> {
         });
         let keys = keys.collect::<Result<Vec<_>, SqlError>>()?;
         Ok(Relation { plan: self.sorted(relation.plan, keys, rows), columns: relation.columns })
-    }
-
-    /// `DISTINCT ON (keys)`: of the rows with equal keys, the first one.
-    fn first_of_each(&mut self, plan: Plan, bound: &Bound, rows: Rows) -> Relation {
-        let keys: Vec<(Field, Expr)> = bound.distinct_on.iter().map(|key| (self.field_of("key", key), key.clone())).collect();
-        let mut first = vec![];
-        let mut first_value = |name: &str, value: &Expr| {
-            let ty = value.data_type();
-            let call = AggregateCall {
-                function: AggregateFunction::FirstValue,
-                args: vec![value.clone()],
-                distinct: false,
-                filter: None,
-                order_by: bound.order_by.clone(),
-                ty,
-            };
-            let field = self.columns.field(name, ty, true);
-            self.columns.note_value(&field, value, self.settings.dialect);
-            first.push((field.clone(), call));
-            field
-        };
-        let columns = bound.items.iter().map(|item| first_value(&item.name, &item.value)).collect();
-        let mut order: Vec<SortKey> = vec![];
-        for by in &bound.order_by {
-            // The keys are unique in the result, so nothing after them affects its order.
-            if keys.iter().all(|(field, _)| order.iter().any(|known| known.expr == column(field))) {
-                break;
-            }
-            let key = keys.iter().find(|(_, key)| *key == by.expr).map(|(field, _)| field.clone());
-            order.push(SortKey { expr: column(&key.unwrap_or_else(|| first_value("sort key", &by.expr))), ..by.clone() });
-        }
-        let plan = grouped(plan, keys, first);
-        Relation { plan: self.sorted(plan, order, rows), columns }
     }
 }
 

@@ -279,7 +279,13 @@ fn distinct_order_limit() {
     assert!(matches!(plan("SELECT a FROM t FETCH FIRST 3 ROWS ONLY").root.node, Node::Limit { fetch: Some(3), .. }));
     plan("SELECT DISTINCT a + 1, c FROM t ORDER BY a + 1, c");
     let query = plan("SELECT DISTINCT ON (a) a, b FROM t ORDER BY a, b DESC");
-    assert!(aggregate(&query).calls.iter().all(|(_, c)| c.function == F::FirstValue && c.order_by.len() == 2));
+    let mut windows = vec![];
+    query.root.walk(&mut |plan| {
+        if let Node::Window(window) = &plan.node {
+            windows.push((window.partition_by.len(), window.order_by.len()));
+        }
+    });
+    assert_eq!(windows, [(1, 1)]);
 }
 
 #[test]
