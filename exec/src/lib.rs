@@ -19,6 +19,7 @@ pub mod write;
 pub mod internal {
     pub use crate::operators::scan::indexes::explain::explain_access_paths;
     pub use crate::operators::scan::keys::shard_hashes_with;
+    pub use crate::operators::scan::sample::TableSample;
     pub use crate::query::entry::{Execution, ParameterValues, PreparedQuery};
 }
 

@@ -33,6 +33,7 @@ mod detach;
 mod disk_reserve;
 mod durability;
 mod encryption;
+mod estimates;
 mod exchanges;
 mod failover;
 mod faults;

@@ -42,6 +42,7 @@ mod recycle_bin;
 mod remote;
 mod resource_pools;
 mod retry;
+mod samples;
 mod sequence_ranges;
 mod session;
 mod sessions;

@@ -17,12 +17,13 @@ use stoa_exec::internal::PreparedQuery;
 use stoa_plan::{Expr, Field, Literal, ParameterId, Plan, Query, optimizer};
 use stoa_sql::{Dialect, LockingQuery, Sharing, Statement, Zone};
 
+use crate::samples::{Samples, Selectivity};
 use crate::write_plan::{Source, WritePlan};
 
 /// The default limit.
 const MAX_BYTES: usize = 64 << 20;
 
-/// The most entries for one text. They differ in settings, or in values that are not parameters.
+/// The most entries for one text. They differ in settings, in selectivity, or in values that are not parameters.
 const MAX_VARIANTS: usize = 32;
 
 /// A longer text is seldom repeated.
@@ -216,6 +217,7 @@ pub(crate) struct Compiled {
     /// See [`Statement::outline`].
     pub outline: Statement,
     pub sharing: Sharing,
+    pub selectivities: Vec<Selectivity>,
     pub dependencies: Dependencies,
     pub requirements: Vec<Requirement>,
     pub body: Arc<Body>,
@@ -224,6 +226,16 @@ pub(crate) struct Compiled {
 }
 
 impl Compiled {
+    /// Whether its estimates hold for these values.
+    pub fn suits(&self, values: &Values) -> bool {
+        self.selectivities.iter().all(|selectivity| {
+            selectivity.is_similar(values).unwrap_or_else(|| {
+                self.is_stale.store(true, Ordering::Relaxed);
+                false
+            })
+        })
+    }
+
     fn bytes(&self) -> usize {
         // A definition may be a copy, or outlive its table.
         let resolution = |(name, found): &(String, Resolution)| {
@@ -244,6 +256,7 @@ pub struct Plans {
     hasher: RandomState,
     max_bytes: usize,
     compilations: AtomicU64,
+    pub(crate) samples: Samples,
 }
 
 struct Entries {
@@ -268,7 +281,9 @@ impl Plans {
     #[must_use]
     pub fn for_memory(limit: usize) -> Plans {
         let entries = Mutex::new(Entries { shapes: LruCache::unbounded(), bytes: 0 });
-        Plans { entries, hasher: RandomState::new(), max_bytes: MAX_BYTES.min(limit / 16), compilations: AtomicU64::new(0) }
+        let max_bytes = MAX_BYTES.min(limit / 16);
+        let samples = Samples::new(max_bytes / 2);
+        Plans { entries, hasher: RandomState::new(), max_bytes, compilations: AtomicU64::new(0), samples }
     }
 
     /// How many statements were compiled because they were not found.
@@ -306,7 +321,7 @@ impl Plans {
         let new = Arc::new(new);
         let stays = |(old, _): &&(Arc<Compiled>, usize)| {
             let is_same = old.key == new.key && old.sharing == new.sharing && old.dependencies.scope == new.dependencies.scope;
-            !is_same && !old.is_stale.load(Ordering::Relaxed)
+            (!is_same || !old.selectivities.is_empty()) && !old.is_stale.load(Ordering::Relaxed)
         };
         let mut entries = self.entries.lock();
         let old = entries.shapes.pop(&hash).unwrap_or_default();

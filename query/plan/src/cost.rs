@@ -56,6 +56,8 @@ cost_model! {
     min_high_cardinality: Rows = 100_000.0;
 
     // Join order
+    /// Joins of smaller tables take less time than drawing samples of them.
+    min_sampled_table: Rows = 10_000.0, forced 0.0;
     /// Inserting a row into a cached hash table.
     build_row: Probes = 2.0;
     /// Inserting a row into an uncached hash table.

@@ -105,7 +105,7 @@ impl Options {
 pub struct PassReport {
     /// The name of the pass.
     pub name: &'static str,
-    /// Whether it changed the plan.
+    /// Whether it changed the plan, or the basis of its estimates.
     pub fired: bool,
     /// Its running time, or `None` if it is disabled.
     pub time: Option<Duration>,
@@ -149,11 +149,11 @@ pub fn optimize_with(
 
 fn run_traced(pass: &Pass, query: &mut Query, context: &mut Context<'_>) -> PassReport {
     query.number();
-    let (before, start) = (query.clone(), Instant::now());
+    let (before, had_samples, start) = (query.clone(), context.estimator.has_samples(), Instant::now());
     (pass.run)(query, context);
     let time = Some(start.elapsed());
     query.number();
-    let fired = before != *query;
+    let fired = before != *query || had_samples != context.estimator.has_samples();
     PassReport { name: pass.name, fired, time }
 }
 

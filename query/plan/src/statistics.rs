@@ -1,7 +1,8 @@
 //! Statistics of tables, as segments and files know them. Only estimates of the optimizer depend on them.
 
-use crate::Value;
 use crate::materialized::ViewInfo;
+use crate::optimizer::estimate::sampled::{SampleRequest, Sampled};
+use crate::{Scan, Value};
 
 /// Where the optimizer asks for statistics.
 pub trait StatisticsSource: Send + Sync {
@@ -22,6 +23,18 @@ pub trait StatisticsSource: Send + Sync {
     #[doc(hidden)]
     fn index_keys(&self, table: &str) -> Vec<Vec<u32>> {
         self.unique_keys(table)
+    }
+
+    /// Evaluates filters on a sample of the table of a scan; `None` if there is none.
+    #[doc(hidden)]
+    fn sample(&self, _scan: &Scan, _request: &SampleRequest) -> Option<Sampled> {
+        None
+    }
+
+    /// Whether somebody will read the estimates.
+    #[doc(hidden)]
+    fn is_explained(&self) -> bool {
+        false
     }
 
     /// Whether the statement was cancelled. The optimizer polls this.

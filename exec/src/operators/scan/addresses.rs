@@ -1,4 +1,4 @@
-//! Filters on ranges of row addresses. The addresses of a segment are consecutive, so such a filter selects rows without reading any.
+//! Filters on ranges and multiples of row addresses. The addresses of a segment are consecutive, so such a filter selects rows without reading any.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -30,6 +30,16 @@ fn rejected(filter: &Expr, address: ColumnId, addresses: &Range<u64>) -> Option<
     match (op, &**left, &**right) {
         (BinaryOp::And, ..) => Some(of(left)? | of(right)?),
         (BinaryOp::Or, ..) => Some(of(left)? & of(right)?),
+        (BinaryOp::Eq, Expr::Binary { op: BinaryOp::Mod, left: value, right: step, .. }, remainder)
+            if value.as_column() == Some(address) && unsigned(remainder) == Some(0) =>
+        {
+            let (step, mut rows) = (unsigned(step)?, RoaringBitmap::new());
+            rows.insert_range(0..row(u64::MAX));
+            for multiple in (addresses.start.checked_next_multiple_of(step)?..addresses.end).step_by(step as usize) {
+                rows.remove(row(multiple));
+            }
+            Some(rows)
+        }
         (_, Expr::Column(id, _), Expr::Literal(Literal { value: Value::UInt(bound), .. })) if *id == address => {
             let mut rows = RoaringBitmap::new();
             rows.insert_range(match op {
@@ -41,4 +51,8 @@ fn rejected(filter: &Expr, address: ColumnId, addresses: &Range<u64>) -> Option<
         }
         _ => None,
     }
+}
+
+fn unsigned(expr: &Expr) -> Option<u64> {
+    if let Expr::Literal(Literal { value: Value::UInt(value), .. }) = expr { Some(*value) } else { None }
 }

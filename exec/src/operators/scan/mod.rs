@@ -20,6 +20,7 @@ mod paths;
 mod piece;
 mod predicates;
 mod row_sets;
+pub(crate) mod sample;
 mod selective;
 pub(crate) mod statistics;
 mod subsets;

@@ -29,7 +29,8 @@ pub(crate) fn run(writes: &Writes, query: &QueryText, (analyze, as_json): (bool,
         let tables = writes.queries().view();
         let has_views = bound.scans().iter().any(|scan| !StatisticsSource::materialized_views(&tables, &scan.table).is_empty());
         with_views = has_views.then(|| bound.clone());
-        writes.queries().physical_traced(bound, passes.as_mut())
+        let queries = if query.explained_change().is_some() { writes.queries().clone() } else { writes.queries().explaining() };
+        queries.physical_traced(bound, passes.as_mut())
     };
     let (mut plans, query) = if let Some(change) = query.explained_change() {
         write_tree(writes, &writes.names().own_names(change), &mut optimize)?

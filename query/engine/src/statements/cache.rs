@@ -1,7 +1,8 @@
 //! Finds the compiled statement that is right for a session.
 //!
-//! An entry is right if its key is the session's, its dependencies resolve as they did, the user has its required privileges, and its
-//! guards hold. Anything else is a miss, so all errors come from compiling the statement.
+//! An entry is right if its key is the session's, its dependencies resolve as they did, the user has its required privileges, its
+//! guards hold, and its values are about as selective as those it was planned for.
+//! Anything else is a miss, so all errors come from compiling the statement.
 
 #[cfg(test)]
 mod differential_tests;
@@ -64,6 +65,7 @@ impl Queries {
         let hit = |entry: &Arc<Compiled>| {
             let is_right = entry.key == key && entry.sharing.has_spellings_of(shape) && self.is_valid(entry, &basis);
             let values = is_right.then(|| entry.sharing.values_in(literals, &self.view_with(key.settings)))??;
+            entry.suits(&values).then_some(())?;
             let rows = match &*entry.body {
                 Body::Write(WritePlan { source: Source::Literals(decoder), .. }) => {
                     Some(decoder.read(entry.sharing.split(literals).0, &values)?)

@@ -2,10 +2,12 @@
 //!
 //! If the statement is compiled for the cache, each call notes a dependency or a requirement, or marks the statement as single-use.
 
-use stoa_plan::{DataType, Query, ScanSource, StatisticsSource, TableStatistics};
+use stoa_plan::internal::{SampleRequest, Sampled};
+use stoa_plan::{DataType, Query, Scan, ScanSource, StatisticsSource, TableStatistics};
 use stoa_sql::{Catalog, CatalogEntry, NativeColumns, SessionNames, SqlError, SystemTable, TableColumn, TableInfo, Wanted};
 
 use super::Queries;
+use super::sampling::Sampler;
 use crate::Error;
 use crate::file_tables::{FileTables, Opened};
 use crate::information_schema::{is_streamed, streamed_table};
@@ -19,9 +21,14 @@ pub(crate) struct WithFiles<'a> {
     /// Runs the queries that the binder needs.
     pub queries: &'a Queries,
     pub settings: BindSettings,
+    pub sampler: Sampler,
 }
 
 impl WithFiles<'_> {
+    fn is_stored(&self, table: &str) -> bool {
+        self.files.scanned(table).is_none() && self.files.opened(table).is_none()
+    }
+
     fn depend_on(&self, name: &str) {
         self.queries.note(|notes| notes.names.extend([name.to_owned()]));
     }
@@ -206,7 +213,14 @@ impl StatisticsSource for WithFiles<'_> {
     }
 
     fn materialized_views(&self, table: &str) -> Vec<stoa_plan::materialized::ViewInfo> {
-        let is_stored = self.files.scanned(table).is_none() && self.files.opened(table).is_none();
-        if is_stored { StatisticsSource::materialized_views(&self.view, table) } else { vec![] }
+        if self.is_stored(table) { StatisticsSource::materialized_views(&self.view, table) } else { vec![] }
+    }
+
+    fn sample(&self, scan: &Scan, request: &SampleRequest) -> Option<Sampled> {
+        self.is_stored(&scan.table).then(|| self.sampler.answer(self.queries, scan, request))?
+    }
+
+    fn is_explained(&self) -> bool {
+        self.queries.is_explained
     }
 }

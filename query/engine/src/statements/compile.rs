@@ -17,6 +17,7 @@ use stoa_sql::{QueryText, Shape, Sharing, Statement};
 
 use super::{Queries, for_update};
 use crate::plan_cache::{Body, Compiled, CompiledQuery, Dependencies, Invocation, Key, PlanBasis, Requirement};
+use crate::samples::Selectivity;
 use crate::{Error, Result};
 
 /// What compiling one statement has used.
@@ -31,6 +32,7 @@ pub(crate) struct Notes {
     pub names: BTreeSet<String>,
     pub schemas: BTreeMap<String, bool>,
     pub requirements: BTreeSet<Requirement>,
+    pub selectivities: Vec<Selectivity>,
 }
 
 /// Makes the body of a statement, and the rows of its [`Invocation`].
@@ -121,7 +123,7 @@ impl Queries {
         (key, basis): (Key<'_>, PlanBasis),
         outline: Statement,
         sharing: Sharing,
-        Notes { mut names, schemas, requirements }: Notes,
+        Notes { mut names, schemas, requirements, selectivities }: Notes,
         body: Arc<Body>,
     ) {
         let scanned: BTreeSet<String> = body.source().into_iter().flat_map(Query::scans).map(|scan| scan.table.clone()).collect();
@@ -143,6 +145,7 @@ impl Queries {
                 key,
                 outline,
                 sharing,
+                selectivities,
                 dependencies,
                 requirements,
                 body,

@@ -9,6 +9,7 @@ mod for_update;
 mod lookup;
 mod metadata;
 mod privileges;
+mod sampling;
 mod search_path;
 mod submitted;
 pub(crate) mod variables;
@@ -42,6 +43,8 @@ pub(crate) struct Queries {
     pub transactions: Transactions,
     /// See [`Catalog::keeps_result_types`].
     pub keeps_result_types: bool,
+    /// Whether its plans are for EXPLAIN.
+    is_explained: bool,
     /// Present in the copy that compiles a statement for the cache.
     recording: Option<Arc<Recording>>,
     /// The time of the statement that is being compiled, for all of its parts.
@@ -50,7 +53,7 @@ pub(crate) struct Queries {
 
 impl Queries {
     pub fn new(transactions: Transactions) -> Queries {
-        Queries { transactions, keeps_result_types: false, recording: None, now: None }
+        Queries { transactions, keeps_result_types: false, is_explained: false, recording: None, now: None }
     }
 
     pub fn transactions(&self) -> &Transactions {
@@ -78,6 +81,11 @@ impl Queries {
         let mut scoped = self.clone();
         change(scoped.names_mut());
         scoped
+    }
+
+    /// A copy that makes plans for EXPLAIN.
+    pub fn explaining(&self) -> Queries {
+        Queries { is_explained: true, ..self.clone() }
     }
 
     pub fn variables(&self) -> VariableValues<'_> {
@@ -110,6 +118,7 @@ impl Queries {
             },
             files: &self.names().files,
             queries: self,
+            sampler: sampling::Sampler::default(),
             settings,
         }
     }

@@ -1,18 +1,22 @@
 //! Cardinality: how many rows a node yields, and how many distinct values its columns hold.
 //!
-//! Base facts are the tables' statistics; predicates are in [`super::selectivity`]. Joins assume that the side with fewer distinct
+//! Base facts are the tables' statistics and [samples](sampled); predicates are in [`super::selectivity`]. Joins assume that the side with fewer distinct
 //! keys is contained in the other. Everything here is a guess that only speed depends on.
 
+mod common_values;
 mod computed;
 mod generated;
 mod joins;
+pub(crate) mod sampled;
 mod texts;
 mod windows;
 
 use std::cell::RefCell;
+use std::rc::Rc;
 
 use hashbrown::{HashMap, HashSet};
 
+pub use self::common_values::CommonValues;
 pub use self::joins::{JoinShape, equalities, joined};
 use self::texts::TextScale;
 use super::cancellation::Poller;
@@ -52,6 +56,8 @@ pub struct ColumnEstimate {
     pub empty: Option<f64>,
     /// Fractions of the most frequent value and of the tenth most frequent one, where these stand out; otherwise 0.
     pub frequent: (f64, f64),
+    /// Its most common values, if it is a skewed join key.
+    pub common: Option<Rc<CommonValues>>,
     /// Mean of an aggregate's result, where it can be guessed.
     pub mean: Option<f64>,
     /// The scan that it comes from.
@@ -83,6 +89,7 @@ impl ColumnEstimate {
             nulls: 0.0,
             empty: None,
             frequent: (0.0, 0.0),
+            common: None,
             mean: None,
             origin: None,
             unknown: false,
@@ -210,10 +217,11 @@ pub struct Estimator<'a> {
     /// The thresholds that estimates are compared with.
     pub costs: &'a CostModel,
     pub(super) statistics: &'a dyn StatisticsSource,
-    tables: RefCell<HashMap<String, Option<std::rc::Rc<TableStatistics>>>>,
+    tables: RefCell<HashMap<String, Option<Rc<TableStatistics>>>>,
     shared: HashMap<u32, Estimate>,
     /// The shared subplans that provably have at most one row.
     pub(super) single_row_subplans: HashSet<u32>,
+    samples: Option<sampled::Samples>,
     poller: Poller,
 }
 
@@ -234,17 +242,18 @@ impl<'a> Estimator<'a> {
             tables: RefCell::new(HashMap::new()),
             shared: HashMap::new(),
             single_row_subplans: HashSet::new(),
+            samples: None,
             poller: Poller::default(),
         }
     }
 
     /// Statistics of a table; asked for once.
-    pub fn table(&self, name: &str) -> Option<std::rc::Rc<TableStatistics>> {
+    pub fn table(&self, name: &str) -> Option<Rc<TableStatistics>> {
         let mut tables = self.tables.borrow_mut();
         if let Some(known) = tables.get(name) {
             return known.clone();
         }
-        let found = self.statistics.table(name).map(std::rc::Rc::new);
+        let found = self.statistics.table(name).map(Rc::new);
         tables.insert(name.to_owned(), found.clone());
         found
     }
@@ -370,10 +379,21 @@ impl<'a> Estimator<'a> {
             columns.insert(column.field.id, ColumnEstimate { density, min, max, texts, nulls, empty, frequent, unknown, ..all });
         }
         let mut out = Estimate { rows, unfiltered: rows, columns };
-        selectivity::apply(&scan.filters, &mut out);
+        self.filter_scan(scan, &mut out);
         let origin = scan.columns.first().map(|first| Origin { scan: first.field.id, rows: out.rows });
         out.columns.values_mut().for_each(|column| column.origin = origin);
         out
+    }
+
+    /// Reduces the estimate of a whole table by the filters of its scan.
+    fn filter_scan(&self, scan: &Scan, out: &mut Estimate) {
+        let Some(sampled) = self.sampled(scan, out) else { return selectivity::apply(&scan.filters, out) };
+        selectivity::apply_corrected(&sampled.evaluated, out, &|guess| sampled.share(guess));
+        for (id, common) in &sampled.common {
+            out.columns.entry(*id).and_modify(|column| column.common = Some(Rc::new(common.clone())));
+        }
+        let others = scan.filters.iter().filter(|filter| !sampled.evaluated.contains(filter));
+        selectivity::apply(&Vec::from_iter(others.cloned()), out);
     }
 }
 
@@ -462,7 +482,7 @@ fn aggregate_estimate(aggregate: &Aggregate, input: &Estimate) -> Estimate {
     for (field, expr) in &aggregate.keys {
         let mut column =
             expr.as_column().and_then(|id| input.columns.get(&id)).cloned().unwrap_or(ColumnEstimate::of(input.distinct(expr)));
-        column.distinct = column.distinct.min(rows);
+        (column.distinct, column.common) = (column.distinct.min(rows), None);
         columns.insert(field.id, column);
     }
     for (field, call) in &aggregate.calls {

@@ -76,6 +76,9 @@ pub const PASSES: &[Pass] = &[
         distinct_aggregate_rewrite::run(query, &cx.estimator, cx.net);
     }),
     optional("limit_pushdown", "Pushes LIMIT and top-N below left joins", |query, cx| limit_pushdown::run(query, &cx.estimator)),
+    optional("sampling", "Estimates the inputs of joins from samples of their tables", |query, cx| {
+        cx.estimator.use_samples(query);
+    }),
     required("join_order", "Pushes filters down, simplifies outer joins and orders joins by cost", |query, cx| {
         reorder(query, &mut cx.estimator);
     }),

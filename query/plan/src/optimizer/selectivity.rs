@@ -27,6 +27,14 @@ struct Interval {
 
 /// Reduces `estimate` by the conjuncts; ranges over one column are taken together.
 pub fn apply(conjuncts: &[Expr], estimate: &mut Estimate) {
+    apply_corrected(conjuncts, estimate, &|guess| guess);
+}
+
+/// The same if more is known of the fraction that all of them keep.
+pub fn apply_corrected(conjuncts: &[Expr], estimate: &mut Estimate, corrected: &dyn Fn(f64) -> f64) {
+    if conjuncts.is_empty() {
+        return;
+    }
     let mut intervals: HashMap<ColumnId, Interval> = HashMap::new();
     let mut kept = 1.0;
     let mut pinned: Vec<(ColumnId, f64)> = Vec::new();
@@ -37,8 +45,8 @@ pub fn apply(conjuncts: &[Expr], estimate: &mut Estimate) {
             continue;
         }
         let share = of(conjunct, estimate);
-        match lists_values(conjunct) {
-            Some(id) => {
+        match listed_values(conjunct) {
+            Some((id, _)) => {
                 let least = listed.entry(id).or_insert(1.0);
                 *least = least.min(share);
             }
@@ -50,20 +58,19 @@ pub fn apply(conjuncts: &[Expr], estimate: &mut Estimate) {
         without_empty(conjunct, estimate);
     }
     kept *= listed.values().product::<f64>();
+    let mut ranges = vec![];
     for (id, interval) in &intervals {
         let Some(column) = estimate.columns.get_mut(id) else { continue };
         let share = share_of(column, *interval);
         kept *= share * (1.0 - column.nulls);
-        pinned.push((*id, (column.distinct * share).max(1.0)));
+        ranges.push((*id, column.distinct, share));
         (column.min, column.max) = (Some(interval.low), Some(interval.high));
     }
-    if conjuncts.is_empty() {
-        return;
-    }
-    estimate.reduce(kept.clamp(LEAST, 1.0));
-    for (id, values) in pinned {
+    let kept = corrected(kept).clamp(LEAST, 1.0);
+    estimate.reduce(kept);
+    for (id, values) in pinned.into_iter().chain(ranges.into_iter().map(|(id, all, share)| (id, all * share.max(kept)))) {
         if let Some(column) = estimate.columns.get_mut(&id) {
-            column.distinct = column.distinct.min(values).max(1.0);
+            (column.distinct, column.common) = (column.distinct.min(values).max(1.0), None);
         }
     }
     estimate.cap();
@@ -79,11 +86,16 @@ fn without_empty(conjunct: &Expr, estimate: &mut Estimate) {
     }
 }
 
-/// The column of which a predicate lists the values that it keeps.
-fn lists_values(conjunct: &Expr) -> Option<ColumnId> {
+/// The column of which a predicate lists the values that it keeps, and their number.
+pub fn listed_values(conjunct: &Expr) -> Option<(ColumnId, usize)> {
     match conjunct {
-        Expr::InList { input, negated: false, .. } => bare(input).as_column(),
-        _ => comparison(conjunct).filter(|(op, ..)| *op == BinaryOp::Eq).map(|(_, id, _)| id),
+        Expr::InList { input, list, negated: false } => Some((bare(input).as_column()?, list.len())),
+        Expr::Binary { op: BinaryOp::Eq, left, right, .. } => match (bare(left), bare(right)) {
+            (Expr::Column(id, _), Expr::Literal(_) | Expr::Parameter(..)) => Some((*id, 1)),
+            (Expr::Literal(_) | Expr::Parameter(..), Expr::Column(id, _)) => Some((*id, 1)),
+            _ => None,
+        },
+        _ => None,
     }
 }
 

@@ -1,5 +1,6 @@
 //! Cardinality of joins.
 
+use super::common_values::matched;
 use super::{ColumnEstimate, Estimate, surviving};
 use crate::optimizer::selectivity;
 use crate::{Expr, Join, JoinKind};
@@ -10,7 +11,9 @@ pub fn equalities(on: &[(Expr, Expr)], left: &Estimate, right: &Estimate, tables
     let (mut left_key, mut right_key) = (1.0, 1.0);
     for (l, r) in on {
         let reach = left.reach(l, right, r).max(right.reach(r, left, l));
-        product /= foreign_key(l, r, left, right).unwrap_or_else(|| left.distinct(l).max(right.distinct(r)).max(reach)).max(1.0);
+        let values = foreign_key(l, r, left, right).unwrap_or_else(|| left.distinct(l).max(right.distinct(r)).max(reach));
+        let skewed = key_column(l, left).zip(key_column(r, right)).and_then(|(l, r)| matched(l, r));
+        product *= skewed.map_or(1.0 / values.max(1.0), |(share, _)| share);
         left_key *= left.domain(l);
         right_key *= right.domain(r);
     }
@@ -20,6 +23,22 @@ pub fn equalities(on: &[(Expr, Expr)], left: &Estimate, right: &Estimate, tables
     // A key of several columns has no more values than its table has rows.
     let key = left_key.min(tables.0).min(right_key.min(tables.1)).max(1.0);
     product.max(1.0 / key)
+}
+
+fn key_column<'a>(key: &Expr, side: &'a Estimate) -> Option<&'a ColumnEstimate> {
+    side.columns.get(&key.without_collation_key().as_column()?)
+}
+
+/// Gives both columns of an equality the values that they have in its pairs.
+fn equate(left: &Expr, right: &Expr, pairs: &mut Estimate) {
+    let (Some(l), Some(r)) = (key_column(left, pairs), key_column(right, pairs)) else { return };
+    let common = matched(l, r).map(|(_, common)| common).or_else(|| l.common.clone()).or_else(|| r.common.clone());
+    let distinct = left.as_column().and(right.as_column()).map(|_| l.distinct.min(r.distinct));
+    for id in [left, right].into_iter().filter_map(|key| key.without_collation_key().as_column()) {
+        if let Some(column) = pairs.columns.get_mut(&id) {
+            (column.distinct, column.common) = (distinct.unwrap_or(column.distinct), common.clone());
+        }
+    }
 }
 
 /// The values of an equality of which one side is not known: the larger table is thought to refer to a key of the smaller one.
@@ -125,14 +144,7 @@ fn pairs(join: &JoinShape<'_>, left: &Estimate, right: &Estimate) -> Estimate {
         _ => Estimate { rows: pairs, ..both },
     };
     if *join.kind == JoinKind::Inner {
-        for (l, r) in join.on.iter().filter_map(|(l, r)| l.as_column().zip(r.as_column())) {
-            let least = [l, r].iter().filter_map(|id| out.columns.get(id)).map(|c| c.distinct).fold(f64::INFINITY, f64::min);
-            for id in [l, r] {
-                if let Some(column) = out.columns.get_mut(&id) {
-                    column.distinct = least;
-                }
-            }
-        }
+        join.on.iter().for_each(|(l, r)| equate(l, r, &mut out));
     }
     // Columns of a side whose rows became fewer lose values as a filter would take them.
     let rows = out.rows;
