@@ -37,6 +37,21 @@ fn partitions_are_written_and_read_back() {
 }
 
 #[test]
+fn each_of_many_values_gets_one_file_with_its_rows_in_order() {
+    let place = Place::new();
+    let rows =
+        "SELECT i, i * 7 % 2500 AS k, 'a string that no view holds ' || i AS s, [i] AS l FROM range(20000) r (i) ORDER BY i";
+    place.csv(&format!("COPY ({rows}) TO 'out' (FORMAT csv, PARTITION_BY (k))"));
+    let folder = place.folder.path().join("out");
+    assert_eq!((files(&folder, "csv").len(), fs::read_dir(&folder).unwrap().count()), (2500, 2500));
+    for k in 0..2500 {
+        let line = |i: u32| format!("{i},a string that no view holds {i},[{i}]\n");
+        let expected: String = (0..20_000).filter(|i| i * 7 % 2500 == k).map(line).collect();
+        assert_eq!(fs::read_to_string(folder.join(format!("k={k}/data_0.csv"))).unwrap(), format!("i,s,l\n{expected}"));
+    }
+}
+
+#[test]
 fn files_that_filters_exclude_are_not_read() {
     let place = Place::new();
     place.file("s/year=2023/a.csv", "id,v\n1,10\n");

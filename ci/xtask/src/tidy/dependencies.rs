@@ -19,7 +19,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("columnstore", &["kernels", "json", "nested", "types", "schema", "error", "replication", "scheduler"]),
     ("query/plan", &["kernels", "types", "schema"]),
     ("query/functions", &["kernels", "json", "nested", "error", "plan"]),
-    ("io/files", &["kernels", "schema", "error", "scheduler", "plan", "functions"]),
+    ("io/files", &["kernels", "nested", "schema", "error", "scheduler", "plan", "functions"]),
     ("query/sql", &["error", "admin", "plan", "functions"]),
     ("exec", &["kernels", "nested", "error", "scheduler", "columnstore", "plan", "functions", "files"]),
     ("io/backup", &["error", "columnstore"]),

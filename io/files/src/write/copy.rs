@@ -1,7 +1,7 @@
 //! Rows into one file, or into several in a folder: another one after so many bytes, and a folder called `key=value` for each value of some
 //! columns. The files get their names when all of them are complete.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,11 +10,12 @@ use arrow::array::{RecordBatch, UInt32Array};
 use arrow::compute::take_record_batch;
 use arrow::datatypes::SchemaRef;
 
+use super::deferred::Deferred;
 use super::{OutputFile, RowWriter, Texts, output_format};
 use crate::many::{NULL_FOLDER, is_plain_in_folder};
 use crate::{Error, Format, Options, Result};
 
-/// Files that are written at once: of more folders the one that was not written to for longest is completed.
+/// Folders that are written in one pass. The rows of others are deferred.
 const OPEN: usize = 64;
 
 /// Writes rows as they come.
@@ -29,8 +30,9 @@ pub struct CopyWriter {
     /// Folders that were made, and go again if the files are not completed.
     made: Vec<PathBuf>,
     rows: u64,
-    /// Batches so far.
-    clock: u64,
+    /// The folders of this pass.
+    admitted: HashSet<String>,
+    deferred: Deferred,
 }
 
 /// A file that is being written.
@@ -39,8 +41,6 @@ struct Open {
     folder: String,
     file: OutputFile,
     writer: RowWriter,
-    /// When it was last written to.
-    used: u64,
 }
 
 impl CopyWriter {
@@ -67,7 +67,8 @@ impl CopyWriter {
             begun: HashMap::new(),
             made: vec![],
             rows: 0,
-            clock: 0,
+            admitted: HashSet::new(),
+            deferred: Deferred::default(),
         })
     }
 
@@ -107,22 +108,23 @@ impl CopyWriter {
             return Err(Error::content(&self.path, "partition_by cannot include every column"));
         }
         let in_file = Error::file(&self.path);
-        let rows = folders(batch, &keys).map_err(in_file)?;
         let broken = |error: arrow::error::ArrowError| Error::content(&self.path, error.to_string());
+        let rows = folders(&batch.project(&keys).map_err(broken)?).map_err(in_file)?;
         let values = batch.project(&others).map_err(broken)?;
-        for (folder, rows) in rows {
+        let (now, later): (Vec<_>, Vec<_>) = rows.into_iter().partition(|(folder, _)| {
+            self.admitted.contains(folder) || self.admitted.len() < OPEN && self.admitted.insert(folder.clone())
+        });
+        for (folder, rows) in now {
             let part = take_record_batch(&values, &UInt32Array::from(rows));
             let part = part.map_err(|error| Error::content(&self.path, error.to_string()))?;
             self.write(&folder, &part)?;
         }
-        Ok(())
+        self.deferred.add(&self.path, batch, later).map_err(Error::file(&self.path))
     }
 
     fn write(&mut self, folder: &str, batch: &RecordBatch) -> Result<()> {
-        self.clock += 1;
-        let (clock, at) = (self.clock, self.file(folder, &batch.schema())?);
-        let Open { file, writer, used, .. } = &mut self.open[at];
-        *used = clock;
+        let at = self.file(folder, &batch.schema())?;
+        let Open { file, writer, .. } = &mut self.open[at];
         writer.rows(file, batch).map_err(Error::file(&self.path))?;
         if self.options.file_size.is_some_and(|most| file.written() + writer.pending() >= most) {
             self.complete(at)?;
@@ -135,15 +137,11 @@ impl CopyWriter {
         if let Some(at) = self.open.iter().position(|open| open.folder == folder) {
             return Ok(at);
         }
-        if self.open.len() == OPEN {
-            let oldest = self.open.iter().enumerate().min_by_key(|(_, open)| open.used).map_or(0, |(at, _)| at);
-            self.complete(oldest)?;
-        }
         let path = if self.is_folder() { self.next_name(folder)? } else { self.path.clone() };
         let mut file =
             OutputFile::compressed(&path, if self.format == Format::Parquet { None } else { self.options.compression })?;
         let writer = RowWriter::begin(&mut file, self.format, &self.options, schema).map_err(Error::file(&path))?.for_file();
-        self.open.push(Open { folder: folder.to_owned(), file, writer, used: self.clock });
+        self.open.push(Open { folder: folder.to_owned(), file, writer });
         Ok(self.open.len() - 1)
     }
 
@@ -168,14 +166,28 @@ impl CopyWriter {
         Ok(())
     }
 
+    /// Completes the files of this pass, and writes the rows that it has deferred.
+    fn end_pass(&mut self) -> Result<()> {
+        while !self.open.is_empty() {
+            self.complete(self.open.len() - 1)?;
+        }
+        self.admitted.clear();
+        for mut pass in std::mem::take(&mut self.deferred).into_passes().map_err(Error::file(&self.path))? {
+            while let Some(batch) = self.options.cancel.check().and_then(|()| pass.read()).map_err(Error::file(&self.path))? {
+                self.distribute(&batch)?;
+            }
+            drop(pass);
+            self.end_pass()?;
+        }
+        Ok(())
+    }
+
     /// Gives all files their names; how many rows they have.
     ///
     /// # Errors
     /// If they cannot be written.
     pub fn finish(mut self) -> Result<u64> {
-        while !self.open.is_empty() {
-            self.complete(self.open.len() - 1)?;
-        }
+        self.end_pass()?;
         std::mem::take(&mut self.complete).into_iter().try_for_each(OutputFile::finish)?;
         self.made.clear();
         Ok(self.rows)
@@ -186,6 +198,7 @@ impl Drop for CopyWriter {
     fn drop(&mut self) {
         self.open.clear();
         self.complete.clear();
+        self.deferred = Deferred::default();
         for folder in self.made.iter().rev() {
             // One that has something else in it stays.
             let _ = fs::remove_dir(folder);
@@ -214,17 +227,16 @@ fn extension(format: Format, options: &Options) -> &'static str {
     }
 }
 
-/// The rows of each folder, in the order in which the folders come first.
-fn folders(batch: &RecordBatch, keys: &[usize]) -> std::io::Result<Vec<(String, Vec<u32>)>> {
+/// The rows of each folder by the partition columns, in the order in which the folders come first.
+fn folders(batch: &RecordBatch) -> std::io::Result<Vec<(String, Vec<u32>)>> {
     let (texts, schema) = (Texts::new(batch)?, batch.schema());
-    let names: Vec<String> = keys.iter().map(|key| encoded(schema.field(*key).name())).collect();
+    let names: Vec<String> = schema.fields().iter().map(|field| encoded(field.name())).collect();
     let (mut found, mut rows) = (HashMap::<String, usize>::new(), Vec::<(String, Vec<u32>)>::new());
     let (mut folder, mut value) = (String::new(), String::new());
     for row in 0..batch.num_rows() {
         folder.clear();
-        for (name, key) in names.iter().zip(keys) {
-            value.clear();
-            let value = if texts.write(row, *key, &mut value)? { encoded(&value) } else { NULL_FOLDER.to_owned() };
+        for (key, name) in names.iter().enumerate() {
+            let value = texts.get(row, key, &mut value)?.map_or_else(|| NULL_FOLDER.to_owned(), encoded);
             let slash = if folder.is_empty() { "" } else { "/" };
             // A string takes all that is written to it.
             let _ = write!(folder, "{slash}{name}={value}");

@@ -5,11 +5,9 @@ use std::io::{self, Write};
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 
-use super::Texts;
+use super::texts::has_any;
+use super::{BUFFER, Texts};
 use crate::{Format, Options};
-
-/// Bytes that are written at once.
-const BUFFER: usize = 64 * 1024;
 
 /// A form of text with one line a row.
 #[derive(Clone, Debug)]
@@ -56,18 +54,16 @@ impl Delimited {
     /// Writes a line a row.
     pub fn rows(&mut self, out: &mut dyn Write, batch: &RecordBatch) -> io::Result<()> {
         let texts = Texts::new(batch)?;
-        let (mut lines, mut text) = (Vec::with_capacity(BUFFER), String::new());
+        let (mut lines, mut scratch) = (Vec::with_capacity(BUFFER), String::new());
         for row in 0..batch.num_rows() {
             if self.null_rows > Some(1) {
                 lines.push(b'\n');
             }
             let start = lines.len();
             for column in 0..batch.num_columns() {
-                text.clear();
-                if texts.write(row, column, &mut text)? {
-                    self.field(&text, &mut lines);
-                } else {
-                    lines.extend_from_slice(self.null.as_bytes());
+                match texts.get(row, column, &mut scratch)? {
+                    Some(text) => self.field(text, &mut lines),
+                    None => lines.extend_from_slice(self.null.as_bytes()),
                 }
                 lines.push(self.delimiter);
             }
@@ -86,17 +82,18 @@ impl Delimited {
     }
 
     /// Adds a text as a field that is read as this text.
+    #[inline]
     fn field(&self, text: &str, out: &mut Vec<u8>) {
-        let special = |byte: &u8| *byte == self.delimiter || Some(*byte) == self.quote || matches!(byte, b'\n' | b'\r');
+        let special = |byte: u8, quote: u8| (byte == self.delimiter) | (byte == quote) | (byte == b'\n') | (byte == b'\r');
         match self.quote {
-            Some(quote) if text == self.null || text.is_empty() || text.bytes().any(|byte| special(&byte)) => {
+            Some(quote) if text == self.null || text.is_empty() || has_any(text, |byte| special(byte, quote)) => {
                 out.push(quote);
-                for byte in text.bytes() {
-                    if byte == quote {
-                        out.push(quote);
-                    }
-                    out.push(byte);
+                let mut start = 0;
+                // Each quote ends one part and begins the next.
+                for at in memchr::memchr_iter(quote, text.as_bytes()) {
+                    out.extend_from_slice(&text.as_bytes()[std::mem::replace(&mut start, at)..=at]);
                 }
+                out.extend_from_slice(&text.as_bytes()[start..]);
                 out.push(quote);
             }
             Some(_) => out.extend_from_slice(text.as_bytes()),

@@ -3,50 +3,76 @@
 use std::io::{self, Write};
 
 use arrow::array::RecordBatch;
-use arrow::datatypes::DataType;
+use arrow::datatypes::{DataType, FieldRef};
 
-use super::Texts;
+use super::texts::has_any;
+use super::{BUFFER, Texts};
 
 /// The end of an array.
 pub(super) const END: &[u8] = b"\n]\n";
 
 /// Writes an object a row. `first`: none was written before; `None`: the objects are lines, and no array.
 pub(super) fn rows(out: &mut dyn Write, batch: &RecordBatch, mut first: Option<&mut bool>) -> io::Result<()> {
-    let schema = batch.schema_ref();
-    let names: Vec<String> = schema.fields().iter().map(|f| serde_json::to_string(f.name())).collect::<Result<_, _>>()?;
-    let (texts, mut text) = (Texts::new(batch)?, String::new());
+    let fields = batch.schema_ref().fields();
+    let name = |(at, field): (usize, &FieldRef)| {
+        Ok(format!("{}{}:", if at > 0 { "," } else { "" }, serde_json::to_string(field.name())?))
+    };
+    let names: Vec<String> = fields.iter().enumerate().map(name).collect::<io::Result<_>>()?;
+    let forms = Vec::from_iter(fields.iter().map(|field| Form::of(field.data_type())));
+    let (texts, mut scratch, mut lines) = (Texts::new(batch)?, String::new(), Vec::with_capacity(BUFFER));
     for row in 0..batch.num_rows() {
-        out.write_all(match &mut first {
+        lines.extend_from_slice(match first.as_mut().map(|first| std::mem::replace(*first, false)) {
             None => b"{",
-            Some(first) => {
-                if std::mem::replace(*first, false) {
-                    b"\n{"
-                } else {
-                    b",\n{"
-                }
+            Some(true) => b"\n{",
+            Some(false) => b",\n{",
+        });
+        for (column, (name, form)) in names.iter().zip(&forms).enumerate() {
+            lines.extend_from_slice(name.as_bytes());
+            match texts.get(row, column, &mut scratch)? {
+                Some(text) => form.write(text, &mut lines)?,
+                None => lines.extend_from_slice(b"null"),
             }
-        })?;
-        for (column, field) in schema.fields().iter().enumerate() {
-            text.clear();
-            let value = match texts.write(row, column, &mut text)? {
-                true if !is_plain(field.data_type(), &text) => &serde_json::to_string(&text)?,
-                true => &text,
-                false => "null",
-            };
-            let comma = if column > 0 { "," } else { "" };
-            write!(out, "{comma}{}:{value}", names[column])?;
         }
-        out.write_all(if first.is_none() { b"}\n" } else { b"}" })?;
+        lines.extend_from_slice(if first.is_none() { b"}\n" } else { b"}" });
+        if lines.len() >= BUFFER {
+            out.write_all(&lines)?;
+            lines.clear();
+        }
     }
-    Ok(())
+    out.write_all(&lines)
 }
 
-/// Whether a value has a form of its own in JSON, which is its text.
-fn is_plain(ty: &DataType, text: &str) -> bool {
-    match ty {
-        DataType::Boolean | DataType::Decimal64(..) | DataType::Decimal128(..) => true,
-        // NaN and the infinities have no form in JSON.
-        ty if ty.is_floating() => text.parse::<f64>().is_ok_and(f64::is_finite),
-        ty => ty.is_integer() || ty.is_nested(),
+/// How the text of a value becomes JSON.
+#[derive(Clone, Copy)]
+enum Form {
+    /// It is JSON.
+    Plain,
+    /// The same, except that NaN and the infinities are strings.
+    Float,
+    String,
+}
+
+impl Form {
+    fn of(ty: &DataType) -> Form {
+        match ty {
+            DataType::Boolean | DataType::Decimal64(..) | DataType::Decimal128(..) => Form::Plain,
+            ty if ty.is_integer() || ty.is_nested() => Form::Plain,
+            ty if ty.is_floating() => Form::Float,
+            _ => Form::String,
+        }
+    }
+
+    fn write(self, text: &str, out: &mut Vec<u8>) -> io::Result<()> {
+        match self {
+            Form::Plain => out.extend_from_slice(text.as_bytes()),
+            Form::Float if text.ends_with(|last: char| last.is_ascii_digit()) => out.extend_from_slice(text.as_bytes()),
+            _ if has_any(text, |byte| (byte < b' ') | (byte == b'"') | (byte == b'\\')) => serde_json::to_writer(out, text)?,
+            _ => {
+                out.push(b'"');
+                out.extend_from_slice(text.as_bytes());
+                out.push(b'"');
+            }
+        }
+        Ok(())
     }
 }

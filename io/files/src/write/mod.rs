@@ -1,18 +1,20 @@
 //! Rows as text, Arrow IPC or Parquet.
 
 mod copy;
+mod deferred;
 mod delimited;
 mod json;
 mod parquet_types;
 mod target;
+mod texts;
 
 use std::io::{self, Write};
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, RecordBatchOptions, StringViewArray};
-use arrow::datatypes::{DataType, SchemaRef};
+use arrow::array::{ArrayRef, AsArray, RecordBatch, RecordBatchOptions};
+use arrow::datatypes::SchemaRef;
+use arrow::error::ArrowError;
 use arrow::ipc::writer::StreamWriter;
-use arrow::util::display::{ArrayFormatter, FormatOptions};
 use parquet::arrow::ArrowWriter;
 use parquet::arrow::arrow_writer::ArrowWriterOptions;
 use parquet::basic::{Compression as Codec, GzipLevel, ZstdLevel};
@@ -21,66 +23,17 @@ use parquet::file::properties::WriterProperties;
 use self::delimited::Delimited;
 use self::parquet_types::storable;
 use crate::parquet::logical_types;
-use crate::{Compression, Format, Options, printable};
+use crate::{Compression, Format, Options};
 
 pub use self::copy::CopyWriter;
 pub use self::target::{OutputFile, output_format};
+pub use self::texts::Texts;
 
-/// How values look in every textual format.
-const FORMAT: FormatOptions<'static> = FormatOptions::new().with_timestamp_format(Some("%Y-%m-%d %H:%M:%S%.f"));
+/// Bytes of text that are written at once.
+const BUFFER: usize = 64 * 1024;
 /// Rows of a row group of Parquet, and bytes after which it ends sooner.
 const GROUP_ROWS: usize = 1 << 20;
 const GROUP_BYTES: usize = 128 << 20;
-
-/// The values of a batch as texts.
-pub struct Texts<'a> {
-    batch: &'a RecordBatch,
-    columns: Vec<ColumnTexts<'a>>,
-}
-
-enum ColumnTexts<'a> {
-    Formatter(ArrayFormatter<'a>),
-    Strings(StringViewArray),
-}
-
-impl<'a> Texts<'a> {
-    /// The texts of a batch.
-    ///
-    /// # Errors
-    /// If a type has no text.
-    pub fn new(batch: &'a RecordBatch) -> io::Result<Texts<'a>> {
-        let printed = printable(batch).map_err(io::Error::other)?;
-        let columns = batch.columns().iter().zip(printed.columns()).map(|(column, printed)| match printed.as_string_view_opt() {
-            Some(strings) => Ok(ColumnTexts::Strings(strings.clone())),
-            None => ArrayFormatter::try_new(column.as_ref(), &FORMAT).map(ColumnTexts::Formatter),
-        });
-        Ok(Texts { batch, columns: columns.collect::<Result<_, _>>().map_err(io::Error::other)? })
-    }
-
-    /// Writes a value behind what `out` has; false if it is NULL.
-    ///
-    /// # Errors
-    /// If it has no text.
-    pub fn write(&self, row: usize, column: usize, out: &mut String) -> io::Result<bool> {
-        let array = self.batch.column(column);
-        if array.is_null(row) || *array.data_type() == DataType::Null {
-            return Ok(false);
-        }
-        let formatter = match &self.columns[column] {
-            ColumnTexts::Formatter(formatter) => formatter,
-            ColumnTexts::Strings(strings) => {
-                out.push_str(strings.value(row));
-                return Ok(true);
-            }
-        };
-        // Only dates and timestamps reach further than what can be written.
-        formatter.value(row).write(out).map_err(|_| {
-            let name = self.batch.schema_ref().field(column).name().clone();
-            io::Error::other(format!("column '{name}' has a date out of range: the limit is 262,142 years from year 0"))
-        })?;
-        Ok(true)
-    }
-}
 
 /// Writes rows as they come.
 pub struct RowWriter {
@@ -195,8 +148,9 @@ impl RowWriter {
 /// The batch with strings that have buffers of their own: Arrow IPC writes whole buffers, which views may share with many other batches.
 fn with_own_strings(batch: &RecordBatch) -> io::Result<RecordBatch> {
     let own = |column: &ArrayRef| column.as_string_view_opt().map_or_else(|| column.clone(), |texts| Arc::new(texts.gc()) as _);
+    let columns = batch.columns().iter().map(|column| stoa_nested::map_leaves(column, &|leaf| Ok::<_, ArrowError>(own(leaf))));
     let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
-    RecordBatch::try_new_with_options(batch.schema(), batch.columns().iter().map(own).collect(), &options)
+    RecordBatch::try_new_with_options(batch.schema(), columns.collect::<Result<_, _>>().map_err(io::Error::other)?, &options)
         .map_err(io::Error::other)
 }
 
@@ -219,6 +173,8 @@ fn hand_on(out: &mut dyn Write, written: &mut Vec<u8>) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
+    use arrow::array::StringViewArray;
+
     use super::*;
 
     #[test]

@@ -36,7 +36,7 @@ pub(crate) fn copy(writes: &Writes, copy: &Copy, dialect: Dialect, cancel: &Canc
 
 /// The rows of a query into a file or a folder, which is there when all of them are.
 fn write(writes: &Writes, query: &QueryText, path: &Path, options: &FileOptions, cancel: &CancelToken) -> Result<String> {
-    let options = file_options(options)?;
+    let options = Options { cancel: Cancel(cancel.flag().clone()), ..file_options(options)? };
     let plan = writes.queries().physical(stoa_sql::internal::bind_export(query, &writes.queries().view())?)?;
     let (mut out, mut failed) = (CopyWriter::new(path, &options)?, None);
     let mut write = |schema: &SchemaRef, batches| -> Result<()> {
@@ -60,7 +60,7 @@ fn write(writes: &Writes, query: &QueryText, path: &Path, options: &FileOptions,
         return Err(error);
     }
     ran?;
-    let rows = out.finish()?;
+    let rows = out.finish().map_err(|error| or_cancelled(error.into(), cancel))?;
     writes.cx().diagnostics.set_changed_rows(rows);
     Ok(format!("{} written to {}", count(rows, "row"), path.display()))
 }
