@@ -19,6 +19,8 @@ pub const SAMPLE_ROWS: u64 = 4096;
 const MAX_AVERAGE_BYTES: f64 = 256.0;
 /// A sample says little about a condition that at most so many of its rows can meet.
 const FEW_MATCHES: f64 = 2.0;
+/// The estimates of joins are off by more than this factor anyway, so a smaller correction only flips close decisions.
+const CLOSE: f64 = 1.5;
 /// The most frequent value of a skewed column has this many times the rows of an average one.
 const SKEW: f64 = 2.0;
 
@@ -51,11 +53,11 @@ pub struct Sampled {
 }
 
 impl Sampled {
-    /// The share of rows that pass: the guess of a formula, unless it is more than two standard deviations off.
+    /// The share of rows that pass: the guess of a formula, unless it is neither close nor within two standard deviations.
     pub(super) fn share(&self, guess: f64) -> f64 {
         let (rows, kept) = (self.rows.max(1) as f64, self.kept as f64);
         let noise = if self.is_whole { 0.0 } else { 2.0 * kept.sqrt() + 1.0 };
-        let plausible = (kept - noise) / rows..=(kept + noise) / rows + self.growth;
+        let plausible = (kept - noise).min(kept / CLOSE) / rows..=(kept + noise).max(kept * CLOSE) / rows + self.growth;
         if plausible.contains(&guess) { guess } else { kept.max(0.5) / rows }
     }
 }
@@ -175,6 +177,6 @@ mod tests {
         assert_eq!([0.09, 0.12, 0.01, 0.5].map(|guess| sampled(100, false, 0.0).share(guess)), [0.09, 0.12, 0.1, 0.1]);
         assert_eq!([1e-6, 0.03].map(|guess| sampled(0, false, 0.0).share(guess)), [1e-6, 0.0005]);
         assert_eq!([0.03, 0.3].map(|guess| sampled(0, false, 0.05).share(guess)), [0.03, 0.0005]);
-        assert_eq!([0.09].map(|guess| sampled(100, true, 0.0).share(guess)), [0.1]);
+        assert_eq!([0.14, 0.16].map(|guess| sampled(100, true, 0.0).share(guess)), [0.14, 0.1]);
     }
 }
