@@ -66,6 +66,8 @@ fn rows_that_were_sent_for_a_fragment_serve_the_next_after_a_limit_has_ended_it(
 #[test]
 fn the_keys_of_a_broadcast_thin_out_a_scan_of_an_earlier_fragment() {
     let (cluster, _folder) = cluster();
+    // A sample would show that so few rows of `d` pass that the join needs no shuffle.
+    run(&cluster.session, "SET disabled_optimizers = 'sampling'").unwrap();
     let groups = "SELECT person, day, median(id) AS m FROM f GROUP BY 1, 2";
     let sql = format!("SELECT count(m + n) FROM ({groups}) g JOIN d USING (day) WHERE least(n, 3) <> 3");
     assert_eq!(numbers(&cluster, &sql), [1500]);

@@ -434,9 +434,8 @@ fn rows_of_a_key_are_in_the_order_of_what_is_compared() {
     let mut random = Random(10);
     let (left, right) = (rows(&mut random, 300, 10, 1), rows(&mut random, 500, 10, 1_000_000_007));
     for keys in [Keys::A, Keys::S, Keys::None] {
-        for (residual, in_order) in
-            [(Other::Near, true), (Other::Within, true), (Other::Left(BinaryOp::Lt), true), (Other::Sum, false)]
-        {
+        let ordered = [Other::Near, Other::Within, Other::Left(BinaryOp::Lt), Other::Sum].map(|residual| (residual, true));
+        for (residual, in_order) in ordered.into_iter().chain([(Other::Left(BinaryOp::NotEq), false)]) {
             let case = Case { kind: JoinKind::Inner, build: Side::Right, keys, residual, null_equals_null: false };
             let described = descriptions(&case, &left, &right, &Settings::default());
             assert_eq!(described.contains("in the order of a value"), in_order, "{keys:?} {residual:?}: {described}");
