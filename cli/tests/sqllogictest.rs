@@ -37,6 +37,8 @@ const FOLLOWER: &str = "follower";
 const PASSES_OFF: &str = "passes_off";
 /// The shape with the cost gates of the optimizer forced open.
 const PASSES_FORCED: &str = "passes_forced";
+/// The shape in which every join changes the plan of its query while it runs.
+const REPLANNED: &str = "replanned";
 
 const SHAPES: &[Shape] = &[
     Shape { name: "plain", setup: plain, leaves: 0 },
@@ -175,6 +177,7 @@ const SHAPES: &[Shape] = &[
         leaves: 3,
     },
     Shape { name: PASSES_OFF, setup: plain, leaves: 0 },
+    Shape { name: REPLANNED, setup: plain, leaves: 0 },
     // Some passes apply only to clusters.
     Shape { name: PASSES_FORCED, setup: plain, leaves: 2 },
 ];
@@ -219,8 +222,9 @@ impl Connection {
         let connection = Connection { place, asks_twice: leaves == 1, _follower: follower, _folder: folder };
         let optional: Vec<_> = PASSES.iter().filter(|pass| !pass.required).map(|pass| pass.name).collect();
         let setting = match shape.name {
-            PASSES_OFF => format!("SET disabled_optimizers = '{}'", optional.join(",")),
-            PASSES_FORCED => "SET debug_force_optimizers = ON".to_owned(),
+            PASSES_OFF => format!("SET disabled_optimizers = '{}', adaptive_joins = OFF", optional.join(",")),
+            PASSES_FORCED => "SET debug_force_optimizers = ON, debug_force_adaptive_joins = ON".to_owned(),
+            REPLANNED => "SET debug_force_adaptive_joins = ON".to_owned(),
             _ => return connection,
         };
         connection.output(&setting).expect("a valid setting");

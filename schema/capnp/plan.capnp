@@ -275,6 +275,7 @@ struct Plan {
     }
     generate @23 :Generate;
     recursive @24 :Recursive;
+    asofJoin @28 :Join;      # inner or left, building the right side; the residual `left < right` (or <=, >, >=) picks the nearest row
   }
 }
 

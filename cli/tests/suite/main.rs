@@ -1,5 +1,6 @@
 //! Everything together: the engine in this process, the binary, clusters. One program, as each would carry the whole engine along.
 
+mod adaptive_joins;
 mod admin;
 mod alter;
 mod assignment;

@@ -208,6 +208,13 @@ fn a_left_join_that_keeps_only_rows_without_a_later_one_is_an_anti_join() {
 }
 
 #[test]
+fn an_asof_join_reads_the_keys_of_a_small_left_side() {
+    let (place, query) = (place(), "SELECT sum(t.id) AS n FROM few ASOF JOIN t ON few.k = t.k AND few.id < t.id");
+    assert_eq!(place.csv(query), "n\n600003\n");
+    assert!(rows_of(&place, "Scan t:", query) < 100);
+}
+
+#[test]
 fn a_filter_on_an_asof_key_does_not_fail_for_rows_of_the_other_table() {
     let tables = "(VALUES (5, 2)) l (k, ts) ASOF JOIN (VALUES (0, 1), (5, 1)) r (k, ts) ON l.k = r.k AND l.ts >= r.ts";
     assert_eq!(Place::new().csv(&format!("SELECT r.ts FROM {tables} WHERE 100 // l.k > 1")), "ts\n1\n");

@@ -52,13 +52,13 @@ impl Shared {
     /// Runs a query, within a transaction or over what is committed. One that waits until its rows are taken does not count as running.
     pub(super) fn stream(
         &self,
-        over: (Arc<Database>, Option<&Participants>),
+        (home, within): (Arc<Database>, Option<&Participants>),
         (query, files): (&Query, &FileTables),
         cancel: &CancelToken,
         progress: &Progress,
         sink: &mut ResultSink<'_>,
     ) -> Result<Profile> {
-        let (context, home, here) = (self.context(cancel), over.0.clone(), Here(files));
+        let (context, here) = (self.context(cancel), Here(files));
         let mut delivered = false;
         let mut take = |schema: &_, batches| {
             delivered = true;
@@ -67,11 +67,13 @@ impl Shared {
         let relay = sink.relay.map(|relay| relay as Relay<'_>);
         let mut sink = ResultSink { take: &mut take, whole: sink.whole, complete: sink.complete, relay };
         let ran = self.admission.run(query, cancel, &mut sink, |sink| {
-            self.on_leaves(over, (query, files), progress, |leaves| {
-                stream_query_on(&self.scheduler.workers(), query, Tables::OnLeaves(leaves, &here), &context, progress, sink)
+            progress.adapting(query, |query, progress| {
+                let ran = self.on_leaves((home.clone(), within), (query, files), progress, |leaves| {
+                    stream_query_on(&self.scheduler.workers(), query, Tables::OnLeaves(leaves, &here), &context, progress, sink)
+                });
+                ran.inspect(|profile| self.history.count_view_hits(query, profile))
             })
         })?;
-        let ran = ran.inspect(|profile| self.history.count_view_hits(query, profile));
         let ran = ran.map_err(|error| self.or_altered(error, &home, query));
         ran.map_err(|error| if delivered && cancel.check().is_ok() { error.after_delivery() } else { error })
     }

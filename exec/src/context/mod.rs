@@ -1,5 +1,6 @@
 //! What a running query shares: settings, cancellation, memory, profile.
 
+pub(crate) mod adaptation;
 pub(crate) mod disk;
 pub(crate) mod held;
 pub(crate) mod kept;

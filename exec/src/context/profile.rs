@@ -9,11 +9,12 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use stoa_plan::NodeId;
 
+use super::adaptation::Adaptation;
 pub use super::view_segments::ViewSegments;
 
 /// How far a running query is; poll it from another thread.
 #[derive(Clone, Debug, Default)]
-pub struct Progress(Arc<ProgressCounters>);
+pub struct Progress(Arc<ProgressCounters>, Option<Arc<Adaptation>>);
 
 /// Returns the progress of a part of a query: what is done, and of how much.
 pub type HowFar = Arc<dyn Fn() -> (u64, u64) + Send + Sync>;
@@ -45,6 +46,27 @@ impl Progress {
     /// Counts what runs elsewhere for the query, in place of what was counted before.
     pub fn follow(&self, elsewhere: HowFar) {
         *self.0.elsewhere.lock() = Some(elsewhere);
+    }
+
+    /// The same counters, for a query that reports its row counts to this adaptation.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_adaptation(&self, adaptation: Option<Arc<Adaptation>>) -> Progress {
+        Progress(self.0.clone(), adaptation)
+    }
+
+    /// The same adaptation, with counters that nobody else sees.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn hidden(&self) -> Progress {
+        Progress(Arc::default(), self.1.clone())
+    }
+
+    /// See [`Progress::with_adaptation`].
+    #[doc(hidden)]
+    #[must_use]
+    pub fn adaptation(&self) -> Option<&Adaptation> {
+        self.1.as_deref()
     }
 
     pub(crate) fn add_total(&self, morsels: u64) {
@@ -279,6 +301,11 @@ impl Recorder {
         entry.rows += counts.rows;
         entry.batches += counts.batches;
         entry.cpu += Duration::from_nanos(counts.nanos);
+    }
+
+    /// The rows that have been counted for a node.
+    pub fn rows(&self, node: NodeId) -> Option<u64> {
+        self.nodes.lock().get(&node.0).map(|profile| profile.rows)
     }
 
     /// Adds scan counters.

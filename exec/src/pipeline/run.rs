@@ -6,6 +6,7 @@ use std::time::Instant;
 use parking_lot::Mutex;
 use stoa_functions::budget::{self, Budget, Mark};
 use stoa_plan::NodeId;
+use stoa_plan::internal::{Basis, Observed};
 
 use super::source::Input;
 use super::{Operator, Pipeline, Source};
@@ -14,7 +15,7 @@ use crate::context::OperatorContext;
 use crate::context::profile::{LocalCounts, ScanCounters};
 use crate::operators::coalesce::Coalescer;
 use crate::operators::external::ExternalSource;
-use crate::operators::join::probe::{Probe, ProbeState};
+use crate::operators::join::probe::{Expected, Probe, ProbeState};
 use crate::operators::pre_aggregation::PreGroups;
 use crate::operators::project::project;
 use crate::operators::repeat::Repeats;
@@ -24,6 +25,8 @@ use crate::{Batch, Error, Result};
 
 /// Below this many rows a pipeline runs on the calling thread alone.
 pub(crate) const SMALL_SOURCE: usize = 24 * 1024;
+/// The rows that one worker gets from a join before their total is projected.
+const FIRST_REPORT: u64 = 256 * 1024;
 
 impl Pipeline {
     /// The most rows that its source yields.
@@ -88,6 +91,8 @@ struct Worker<L> {
     scan: Option<ScanState>,
     counts: Vec<LocalCounts>,
     source: LocalCounts,
+    /// Those that it has begun.
+    morsels: usize,
     local: L,
     sink: LocalCounts,
 }
@@ -217,6 +222,7 @@ impl<'a, S: Sink> PipelineRun<'a, S> {
             scan: None,
             counts: vec![LocalCounts::default(); self.pipeline.stages.len()],
             source: LocalCounts::default(),
+            morsels: 0,
             local: self.sink.local()?,
             sink: LocalCounts::default(),
         })
@@ -224,6 +230,7 @@ impl<'a, S: Sink> PipelineRun<'a, S> {
 
     /// Drives a morsel through the stages. False if there is none, which only an external source finds out so late.
     fn morsel(&self, worker: &mut Worker<S::Local>, first: usize, input: &Input<'_>, index: usize) -> Result<bool> {
+        worker.morsels += 1;
         let driven = match input {
             Input::Source(Source::External(source)) => return self.external(worker, source),
             Input::Source(Source::Batches(batches)) => self.push(worker, first, batches.morsel(index)?, index).map(drop),
@@ -367,6 +374,7 @@ impl<'a, S: Sink> PipelineRun<'a, S> {
         let mut more = true;
         while more && let Some(batch) = probe.next(&mut state)? {
             count(&mut worker.counts[k], &batch, started);
+            probe.expected.map_or(Ok(()), |expected| self.report_output(worker, k, (state.rows, batch.rows), expected))?;
             more = self.push(worker, k + 1, batch, order)?;
             self.context.query.cancel.check()?;
             started = Instant::now();
@@ -374,6 +382,25 @@ impl<'a, S: Sink> PipelineRun<'a, S> {
         worker.counts[k].nanos += started.elapsed().as_nanos() as u64;
         worker.states[k] = OperatorState::Probe(state);
         Ok(more)
+    }
+
+    /// Tells the adaptation of the query how many rows the join of stage `k` is going to have, each time that those of a worker double.
+    fn report_output(
+        &self,
+        worker: &Worker<S::Local>,
+        k: usize,
+        (probed, added): (usize, usize),
+        expected: Expected,
+    ) -> Result<()> {
+        let rows = worker.counts[k].rows;
+        let is_due = rows >= FIRST_REPORT && rows.ilog2() > (rows - added as u64).max(1).ilog2();
+        let Some(adaptation) = self.context.progress.adaptation().filter(|_| is_due) else { return Ok(()) };
+        let morsels = Input::Source(&self.pipeline.source).morsels().max(worker.morsels);
+        let after = |done: usize| rows as f64 * (expected.shares * morsels) as f64 / done as f64;
+        // The estimate of the probe side may be wrong too, but the worker is somewhere within its current morsel.
+        let done = worker.morsels.max(1);
+        let rows = (rows as f64 * expected.probe_rows / probed.max(1) as f64).max(after(done)).min(after(done - 1));
+        adaptation.observe(&Observed { node: self.pipeline.stages[k].node, rows, basis: Basis::Projected }, expected.rows)
     }
 
     fn consume(&self, worker: &mut Worker<S::Local>, batch: Batch, order: usize) -> Result<bool> {

@@ -43,6 +43,7 @@ fn is_memory_intensive(plan: &Plan) -> bool {
     match &plan.node {
         Node::Aggregate(aggregate) if aggregate.calls.iter().any(|(_, call)| call.distinct) => aggregate.input.rows > SMALL_ROWS,
         Node::Aggregate(_) | Node::Sort { .. } | Node::Window(_) => plan.rows > SMALL_ROWS,
+        Node::AsofJoin(join) => join.right.rows > SMALL_ROWS,
         Node::Join(_) => plan.inputs().into_iter().all(|input| input.rows > SMALL_ROWS),
         _ => false,
     }

@@ -99,7 +99,7 @@ impl<'p> Ready<'_, 'p> {
     fn publishes(&mut self, plan: &Plan) {
         match &plan.node {
             Node::Exchange { input, .. } if of_leaves(input) => return,
-            Node::Join(join) => self.published.extend(join.publishes.iter().map(|(id, _)| *id)),
+            Node::Join(join) | Node::AsofJoin(join) => self.published.extend(join.publishes.iter().map(|(id, _)| *id)),
             _ => {}
         }
         plan.inputs().into_iter().for_each(|input| self.publishes(input));
@@ -153,7 +153,7 @@ impl<'p> Ready<'_, 'p> {
         let (mut before, inputs) = match &plan.node {
             _ if waits => return None,
             // The keys of a build side may thin out what is sent for the probe side.
-            Node::Join(join) => (Some(0), vec![join.side(join.build), join.side(join.build.other())]),
+            Node::Join(join) | Node::AsofJoin(join) => (Some(0), vec![join.side(join.build), join.side(join.build.other())]),
             Node::Scan(scan) => {
                 let sources = scan.runtime_filters.iter().filter_map(|(id, _)| self.leaves.source(*id, plan.rows));
                 let mut levels = sources.filter_map(|source| self.levels.get(&source.exchange).copied());

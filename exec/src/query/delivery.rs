@@ -18,7 +18,7 @@ use crate::query::entry::{Execution, PreparedQuery};
 use crate::query::executor::Executor;
 use crate::query::flow::{Flow, on};
 use crate::query::pool::Pool;
-use crate::query::relay::relay_rows;
+use crate::query::relay::{Relay, relay_rows};
 use crate::query::remote::{Fragments, Leaves};
 use crate::query::spellings::group_by_bytes;
 use crate::query::{
@@ -78,7 +78,13 @@ pub(super) fn run_on_workers(
     progress: &Progress,
     sink: &mut ResultSink<'_>,
 ) -> Result<Profile> {
-    let depth = query.depth();
+    let (depth, take) = (query.depth(), &mut *sink.take);
+    let take = &mut |schema: &_, batches| {
+        progress.adaptation().inspect(|adaptation| adaptation.close());
+        take(schema, batches)
+    };
+    let sink =
+        &mut ResultSink { take, whole: sink.whole, complete: sink.complete, relay: sink.relay.map(|relay| relay as Relay<'_>) };
     let run = |reads: &_| {
         let started = Instant::now();
         let (storage, pool, leaves): (&dyn Storage, _, _) = match tables {

@@ -180,7 +180,9 @@ impl<'p> PreparedQuery<'p> {
             if is_write_source {
                 ctx.memory.leave_room_for_writes();
             }
-            run_on_workers(on.workers, &query, on.tables, ctx, on.progress, sink)
+            let mut run = |query: &Query, progress: &Progress| run_on_workers(on.workers, query, on.tables, ctx, progress, sink);
+            // Each plan needs its own set-up on leaves, so their coordinator changes plans.
+            if let Tables::Local(..) = on.tables { on.progress.adapting(&query, run) } else { run(&query, on.progress) }
         };
         match on.admission {
             Some(admission) => admission.run_local(&query, on.context, sink, run),
@@ -191,6 +193,8 @@ impl<'p> PreparedQuery<'p> {
     /// The attempt of [`PreparedQuery::execute`], which counts toward the limits of its statement.
     fn start(&self, values: &ParameterValues, on: Execution<'_>, is_profiled: bool) -> Option<(FoundResult, Profile)> {
         let Tables::Local(tables, _) = on.tables else { return None };
+        // Its profile must be that of the plan which the adaptation names.
+        on.progress.adaptation().is_none_or(|own| !own.is_forced() && own.has_first_plan()).then_some(())?;
         let (started, outer) = (Instant::now(), self.seems_small().then(on.context).filter(|ctx| !ctx.settings.spill)?);
         let ctx = QueryContext { memory: outer.memory.part(MEMORY), ..outer };
         let run = || {

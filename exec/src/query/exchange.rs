@@ -222,7 +222,7 @@ pub(crate) fn is_one_pipeline(mut plan: &Plan) -> bool {
     loop {
         plan = match &plan.node {
             Node::Filter { input, .. } | Node::Project { input, .. } => input,
-            Node::Join(join) if !has_tail(join) && !is_partitioned(build_side(join)) => probe_side(join),
+            Node::Join(join) | Node::AsofJoin(join) if !has_tail(join) && !is_partitioned(build_side(join)) => probe_side(join),
             node => return matches!(node, Node::Scan(_)),
         };
     }
@@ -241,7 +241,7 @@ fn shared_builds<'a>(plan: &'a Plan, joins: &mut Vec<(&'a Plan, &'a Join)>) {
     if let Node::Exchange { .. } = &plan.node {
         return;
     }
-    if let Node::Join(join) = &plan.node
+    if let Node::Join(join) | Node::AsofJoin(join) = &plan.node
         && !has_tail(join)
         && !is_partitioned(build_side(join))
     {

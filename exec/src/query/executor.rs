@@ -220,7 +220,7 @@ impl<'a> Executor<'a> {
             Node::SubplanScan(scan) => self.subplan_scan(plan, scan),
             Node::Filter { input, predicate } => self.filter_node(plan, input, predicate, scope),
             Node::Project { input, exprs } => self.project(plan, input, exprs, scope),
-            Node::Join(join) => crate::query::join::open(self, plan, join, scope),
+            Node::Join(join) | Node::AsofJoin(join) => crate::query::join::open(self, plan, join, scope),
             Node::Aggregate(aggregate) if let Phase::View(view) = aggregate.phase => {
                 self.view_aggregate(plan, aggregate, view, scope)
             }

@@ -308,7 +308,7 @@ fn passes(plan: &Plan) -> bool {
 /// Whether the rows of a fragment come one after the other, rather than all at its end.
 fn passes_rows(plan: &Plan) -> bool {
     match &plan.node {
-        Node::Scan(_) | Node::Join(_) => true,
+        Node::Scan(_) | Node::Join(_) | Node::AsofJoin(_) => true,
         Node::Aggregate(_) => super::pre_aggregation::of_one_row(plan).is_some(),
         Node::Project { input, .. } | Node::Filter { input, .. } => passes_rows(input),
         _ => false,

@@ -2,16 +2,21 @@
 //!
 //! The first rounds run as planned, because a short recursion may read few rows of a large table. Once they have taken as long as
 //! building those inputs would, each becomes the table of its join. Later rounds only probe these tables.
+//! On a cluster they are built on the coordinator, so these rounds need no leaves.
 
 use std::time::Duration;
 
+use stoa_plan::barrier::may_fail;
+use stoa_plan::distribute::shared::kept;
 use stoa_plan::optimizer::is_volatile;
 use stoa_plan::{Join, Node, NodeId, Plan, Side, SubplanScan};
 
-use crate::Layout;
+use crate::context::held::Rows;
 use crate::query::exchange::{build_side, has_tail};
 use crate::query::executor::Executor;
 use crate::query::join::{Built, table_of};
+use crate::query::remote::of_leaves;
+use crate::{Layout, Result};
 
 /// The time to read a row and add it to a join table.
 const NANOS_PER_ROW: f64 = 20.0;
@@ -57,6 +62,14 @@ fn build_invariants(plan: &mut Plan, rounds: u32) -> bool {
         && plan.inputs_mut().into_iter().all(|input| stoa_plan::stack::recurse(|| build_invariants(input, rounds)))
 }
 
+fn has_fallible_input(plan: &Plan, rounds: u32) -> bool {
+    let mut found = false;
+    plan.walk(&mut |node| {
+        found |= node.expressions().into_iter().any(|expr| may_fail(expr, &|_| false)) && !reads(node, rounds);
+    });
+    found
+}
+
 /// The invariant inputs of a recursive term before they are built.
 pub(super) struct Invariants {
     plan: Plan,
@@ -68,11 +81,12 @@ pub(super) struct Invariants {
 impl Invariants {
     /// `None` if the term has none, or one that cannot be kept.
     pub fn of(exec: &Executor<'_>, step: &Plan, rounds: u32) -> Option<Invariants> {
-        if exec.leaves.is_some() || exec.ctx.settings.no_fast_paths {
+        if exec.ctx.settings.no_fast_paths {
             return None;
         }
         let mut plan = step.clone();
-        build_invariants(&mut plan, rounds).then_some(())?;
+        // An error on a leaf would end the query, although the rounds may never reach its row.
+        (build_invariants(&mut plan, rounds) && (exec.leaves.is_none() || !has_fallible_input(&plan, rounds))).then_some(())?;
         let (mut rows, mut bytes, mut has_joins) = (0.0, 0.0, false);
         plan.walk(&mut |node| match &node.node {
             Node::Scan(scan) => rows += exec.storage.table(&scan.table).map_or(node.rows, |table| table.rows() as f64),
@@ -95,30 +109,41 @@ impl Invariants {
         &self.plan
     }
 
-    /// Builds them with an executor that knows the columns that the term reads. `None` if they are too large or fail: the rounds may
-    /// never reach the row that does.
-    pub fn build(mut self, exec: &mut Executor<'_>) -> Option<BuiltStep> {
-        let (rounds, mut tables, mut left) = (self.rounds, Some(vec![]), exec.ctx.memory.allowance() / MEMORY_FRACTION);
+    /// Builds them with an executor that knows the columns that the term reads. `None` if they are too large or fail in this process: the
+    /// rounds may never reach the row that does.
+    pub fn build(mut self, exec: &mut Executor<'_>) -> Result<Option<BuiltStep>> {
+        let (rounds, mut tables, mut left) = (self.rounds, Ok(Some(vec![])), exec.ctx.memory.allowance() / MEMORY_FRACTION);
         self.plan.walk_mut(&mut |plan| {
-            if let Some(built) = &mut tables
-                && matches!(&plan.node, Node::Join(join) if invariant_side(join, rounds).is_some())
+            if let Ok(Some(built)) = &mut tables
+                && let Node::Join(join) = &plan.node
+                && invariant_side(join, rounds).is_some()
             {
-                match build_join(exec, plan, &mut left) {
-                    Some(table) => built.push((plan.id, table)),
-                    None => tables = None,
+                match input_rows(exec, build_side(join)).map(|rows| build_join(exec, plan, rows?, &mut left)) {
+                    Ok(Some(table)) => built.push((plan.id, table)),
+                    failed => tables = failed.map(|_| None),
                 }
             }
         });
-        Some(BuiltStep { plan: self.plan, tables: tables? })
+        Ok(tables?.map(|tables| BuiltStep { plan: self.plan, tables }))
     }
 }
 
-/// Replaces the build side of a join with a placeholder, and returns its table if that fits the bytes that are `left`.
-fn build_join(exec: &mut Executor<'_>, plan: &mut Plan, left: &mut usize) -> Option<(Built, Layout)> {
+/// All rows of an input, wherever the plan has them.
+fn input_rows(exec: &Executor<'_>, input: &Plan) -> Result<Option<Rows>> {
+    let Some(leaves) = &exec.leaves else { return Ok(exec.all_partitions(input).ok()) };
+    let made = match &input.node {
+        Node::Exchange { input: below, .. } if kept(input).is_none() => below,
+        _ => input,
+    };
+    if of_leaves(made) { leaves.gather(exec, input, made) } else { exec.all_partitions(made) }.map(Some)
+}
+
+/// Replaces the build side of a join with a placeholder, and returns the table of its rows if that fits the bytes that are `left`.
+fn build_join(exec: &mut Executor<'_>, plan: &mut Plan, rows: Rows, left: &mut usize) -> Option<(Built, Layout)> {
     let Node::Join(join) = &mut plan.node else { return None };
     let input = if join.build == Side::Left { &mut join.left } else { &mut join.right };
+    rows.batches.iter().all(|batch| !batch.is_on_disk()).then_some(())?;
     // Without its scans the term runs once, and not for each partition.
-    let rows = exec.all_partitions(input).ok().filter(|rows| rows.batches.iter().all(|batch| !batch.is_on_disk()))?;
     let columns = input.fields().into_iter().map(|field| (field.id, field)).collect();
     input.node = Node::SubplanScan(SubplanScan { subplan: INPUT, columns });
     exec.shared.insert(INPUT, rows.into());

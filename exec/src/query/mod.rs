@@ -4,6 +4,7 @@ pub(crate) mod admission;
 mod aggregate;
 mod ahead;
 mod bounded_scan;
+mod counted;
 pub(crate) mod delivery;
 pub(crate) mod entry;
 pub(crate) mod exchange;

@@ -48,7 +48,7 @@ pub(super) struct FilterSource {
 pub(super) fn filter_sources(query: &Query) -> HashMap<FilterId, FilterSource> {
     let mut sources = HashMap::new();
     let mut add = |plan: &Plan| {
-        let Node::Join(join) = &plan.node else { return };
+        let (Node::Join(join) | Node::AsofJoin(join)) = &plan.node else { return };
         let build = join.side(join.build);
         let Node::Exchange { kind, .. } = &build.node else { return };
         let is_shuffle = kind.shuffle_keys().is_some();
@@ -141,7 +141,7 @@ impl Leaves<'_> {
 fn published(root: &Plan) -> HashSet<FilterId> {
     let mut published = HashSet::new();
     root.walk(&mut |node| {
-        if let Node::Join(join) = &node.node {
+        if let Node::Join(join) | Node::AsofJoin(join) = &node.node {
             published.extend(join.publishes.iter().map(|(id, _)| *id));
         }
     });

@@ -26,7 +26,7 @@ const OPERATOR: &str = "a recursive query";
 impl Executor<'_> {
     /// The pipeline over the rows of all rounds.
     pub fn recursive(&self, plan: &Plan, recursive: &Recursive, scope: &Scope) -> Result<Pipeline> {
-        let mut rounds = Rounds::new(recursive, self.ctx)?;
+        let mut rounds = Rounds::new(recursive, self.ctx);
         let mut all = Rows { layout: Layout::of(&recursive.fields, &[]), batches: vec![], reservations: vec![] };
         let made = self.collect(&recursive.seed.0, scope, OPERATOR)?;
         let mut last = rounds.add(made, &recursive.seed.1)?;
@@ -41,7 +41,7 @@ impl Executor<'_> {
             all.batches.extend(last.batches.iter().cloned());
             all.reservations.append(&mut last.reservations);
             if let Some(due) = invariants.take_if(|invariants| round > 0 && began.elapsed() >= invariants.cost) {
-                built = self.build_invariants(plan, recursive, due);
+                built = self.build_invariants(plan, recursive, due)?;
             }
             let made = self.round(recursive, built.as_ref(), last)?;
             last = rounds.add(made, &recursive.step.1)?;
@@ -53,25 +53,26 @@ impl Executor<'_> {
 
     /// An executor for one run of a step.
     fn for_step(&self, step: &Plan, output: &[ColumnId]) -> Executor<'_> {
-        let mut exec = Executor::new(self.storage, self.ctx, self.progress.clone()).reading(&self.reads);
+        let mut exec = Executor::new(self.storage, self.ctx, self.progress.with_adaptation(None)).reading(&self.reads);
         exec.parameters = self.parameters.clone();
         exec.shared = self.shared.clone();
         exec.required.to_mut().add(step, output.iter().copied().collect());
         exec
     }
 
-    fn build_invariants(&self, plan: &Plan, recursive: &Recursive, invariants: Invariants) -> Option<BuiltStep> {
+    fn build_invariants(&self, plan: &Plan, recursive: &Recursive, invariants: Invariants) -> Result<Option<BuiltStep>> {
         let mut exec = self.for_step(invariants.plan(), &recursive.step.1);
-        let built = invariants.build(&mut exec);
+        exec.leaves = self.leaves.as_ref().map(|leaves| leaves.again().0);
+        let built = invariants.build(&mut exec)?;
         self.recorder.add_all(&exec.recorder.finish(Duration::ZERO, 0));
-        built.inspect(|_| self.recorder.note(plan.id, "invariant inputs built once".into()))
+        Ok(built.inspect(|_| self.recorder.note(plan.id, "invariant inputs built once".into())))
     }
 
     /// Runs the step over the rows of the last round.
     fn round(&self, recursive: &Recursive, built: Option<&BuiltStep>, last: Rows) -> Result<Rows> {
         let (mut step, mut number) = (Cow::Borrowed(built.map_or(&recursive.step.0, |built| &built.plan)), recursive.number);
         let mut exec = self.for_step(&step, &recursive.step.1);
-        if let Some(leaves) = &self.leaves {
+        if let Some(leaves) = self.leaves.as_ref().filter(|_| built.is_none()) {
             // Leaves keep what they were sent under its number.
             let (leaves, next) = leaves.again();
             exec.leaves = Some(leaves);
@@ -99,10 +100,10 @@ struct Rounds<'a> {
 }
 
 impl<'a> Rounds<'a> {
-    fn new(recursive: &'a Recursive, ctx: &'a QueryContext) -> Result<Rounds<'a>> {
+    fn new(recursive: &'a Recursive, ctx: &'a QueryContext) -> Rounds<'a> {
         let room = if ctx.memory.space().is_some() { ctx.memory.allowance() / MEMORY_FRACTION } else { usize::MAX };
-        let seen = recursive.distinct.then(|| Seen::new(&recursive.fields, ctx, room.saturating_mul(2))).transpose()?;
-        Ok(Rounds { ctx, fields: &recursive.fields, seen, room })
+        let seen = recursive.distinct.then(|| Seen::new(&recursive.fields, ctx, room.saturating_mul(2)));
+        Rounds { ctx, fields: &recursive.fields, seen, room }
     }
 
     /// The new rows among those of a round, whose columns have these IDs.

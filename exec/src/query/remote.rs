@@ -19,6 +19,7 @@ use crate::context::held::Rows;
 use crate::context::profile::{LocalCounts, Profile, Progress};
 use crate::operators::join::runtime_filter::FilterKeys;
 use crate::pipeline::Pipeline;
+use crate::query::counted::uncertain_builds;
 use crate::query::executor::{Executor, Scope};
 use crate::query::flow::streams_several;
 use crate::query::outer_filters::{FilterSource, filter_sources, publish_received};
@@ -233,6 +234,8 @@ pub(crate) struct Leaves<'a> {
     pub(super) sent: Mutex<Sent>,
     /// Run-time filters that they can make of rows that they sent each other.
     pub(super) sources: HashMap<FilterId, FilterSource>,
+    /// See [`uncertain_builds`].
+    pub(super) uncertain_builds: HashSet<NodeId>,
     /// Fragments may follow one whose rows are handed on as they come.
     streams_several: bool,
     /// Rows that came ahead of time, by their exchange.
@@ -265,6 +268,7 @@ impl<'a> Leaves<'a> {
             kept,
             sent,
             sources: filter_sources(query),
+            uncertain_builds: uncertain_builds(query),
             streams_several: streams_several(&query.root),
             ahead,
             exchanges,
@@ -277,7 +281,7 @@ impl<'a> Leaves<'a> {
         let number = next.fetch_add(1, Ordering::Relaxed);
         // What was sent in one round is not what the next one reads.
         let (sent, ahead) = (Mutex::default(), Mutex::default());
-        (Leaves { next, given, kept, sent, sources: HashMap::new(), ahead, ..*self }, number)
+        (Leaves { next, given, kept, sent, sources: HashMap::new(), uncertain_builds: HashSet::new(), ahead, ..*self }, number)
     }
 
     /// Runs a fragment for `read`, which need not take all of its rows.

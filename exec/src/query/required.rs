@@ -46,7 +46,7 @@ impl Required {
                 }
                 self.read(input, with(&HashSet::new(), used));
             }
-            Node::Join(join) => self.join(join, &wanted),
+            Node::Join(join) | Node::AsofJoin(join) => self.join(join, &wanted),
             Node::Aggregate(aggregate) => self.read(&aggregate.input, aggregate_inputs(aggregate)),
             // What rounds read is added with each of them.
             Node::Recursive(recursive) => self.read(&recursive.seed.0, recursive.seed.1.iter().copied().collect()),

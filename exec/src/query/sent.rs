@@ -111,7 +111,7 @@ impl Leaves<'_> {
             }
             _ => {
                 // The keys of a build side may thin out what is sent for the probe side.
-                let builds_right = matches!(&plan.node, Node::Join(join) if join.build == Side::Right);
+                let builds_right = matches!(&plan.node, Node::Join(join) | Node::AsofJoin(join) if join.build == Side::Right);
                 let mut inputs = plan.inputs_mut();
                 inputs.rotate_left(usize::from(builds_right));
                 inputs.into_iter().try_for_each(|input| self.cut(exec, input, subplans))?;
@@ -175,7 +175,13 @@ impl Leaves<'_> {
     }
 
     /// Runs a fragment whose rows go to leaves: their columns.
-    fn run_elsewhere(&self, exec: &Executor<'_>, exchange: &Plan, input: &Plan, to: Destination) -> Result<Vec<Field>> {
+    pub(super) fn run_elsewhere(
+        &self,
+        exec: &Executor<'_>,
+        exchange: &Plan,
+        input: &Plan,
+        to: Destination,
+    ) -> Result<Vec<Field>> {
         let fragment = self.fragment(exec, exchange, input, to)?;
         exec.recorder.add_all(&self.fragments.defer(&fragment, exec.ctx)?);
         Ok(fragment.query.output)
@@ -197,7 +203,9 @@ impl Leaves<'_> {
             }
             _ => return Err(Error::Internal("a gather is not below another exchange".into())),
         };
-        if of_leaves(input) {
+        if self.is_counted(exec, exchange, input) {
+            self.send_counted(exec, (exchange, input), destination)?;
+        } else if of_leaves(input) {
             self.run_elsewhere(exec, exchange, input, destination)?;
         } else if destination == Destination::Leaves(number) {
             self.give(exec, number, fields, &exec.collect(input, &exec.once, "a broadcast")?)?;

@@ -14,6 +14,7 @@ use lru::LruCache;
 use parking_lot::Mutex;
 use stoa_columnstore::TableDef;
 use stoa_exec::internal::PreparedQuery;
+use stoa_plan::internal::Feedback;
 use stoa_plan::{Expr, Field, Literal, ParameterId, Plan, Query, optimizer};
 use stoa_sql::{Dialect, LockingQuery, Sharing, Statement, Zone};
 
@@ -132,11 +133,26 @@ pub(crate) struct RowLocks {
     pub is_shared: bool,
 }
 
+/// Changes a distributed plan as the first one of its statement was changed. False if the two then differ for their reader.
+pub(crate) type Adjust = dyn Fn(&mut Query) -> bool + Send + Sync;
+
+/// What a query with joins needs to be planned again while it runs.
+pub(crate) struct Adaptable {
+    /// Before optimization. Subplans define its parameters as they were then.
+    pub bound: Query,
+    pub adjust: Option<Box<Adjust>>,
+    /// The rows of its tables.
+    pub rows: u64,
+    /// What the last execution that met a wrong estimate has learned, for the next one with the same values.
+    pub learned: Mutex<Option<(Values, Feedback)>>,
+}
+
 /// A query that is ready to run.
 pub(crate) struct CompiledQuery {
     pub plan: Arc<Query>,
     /// The same with its set-up, if it may start on the calling thread.
     pub small: Option<PreparedQuery<'static>>,
+    pub adaptable: Option<Arc<Adaptable>>,
     pub metadata: ResultMetadata,
     pub locks: Option<RowLocks>,
 }
@@ -150,7 +166,9 @@ impl CompiledQuery {
     fn bytes(&self) -> usize {
         let metadata: usize = self.metadata.entries.iter().map(|(name, value)| 2 * (name.len() + value.len()) + 256).sum();
         // A prepared query has a plan and templates, which are about as large.
-        (1 + 2 * usize::from(self.small.is_some() || self.locks.is_some())) * plan_bytes(&self.plan) + metadata
+        let copies =
+            1 + 2 * usize::from(self.small.is_some() || self.locks.is_some()) + 2 * usize::from(self.adaptable.is_some());
+        copies * plan_bytes(&self.plan) + metadata
     }
 }
 

@@ -17,6 +17,7 @@ use stoa_plan::write::DistributedWrite;
 use stoa_sql::OnDuplicate;
 use stoa_sql::internal::LiteralRows;
 
+use crate::plan_cache::Adaptable;
 use crate::store::small_write::SmallPlan;
 
 /// See the module.
@@ -24,6 +25,8 @@ pub(crate) struct WritePlan {
     pub verb: Verb,
     /// The input of the operator when it runs in the session.
     pub source: Source,
+    /// Present if the source is a query that may change its plan.
+    pub adaptable: Option<Arc<Adaptable>>,
     /// The stages from the assignment cast to the sink.
     pub program: Arc<WriteProgram>,
     /// The JSON columns whose values the plan has validated when they reach the sink.

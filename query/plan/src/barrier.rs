@@ -65,6 +65,7 @@ pub fn above(plan: Plan) -> Plan {
         Node::Filter { .. } => true,
         // The conditions of a bare cross product are in the outer query, and must become its join keys.
         Node::Join(_) => !is_product_of_tables(&plan),
+        Node::AsofJoin(_) => true,
         Node::Generate(generate) => !generate.input.fields().is_empty(),
         _ => false,
     };
@@ -121,7 +122,9 @@ impl Predicates {
             *plan = input.take();
         }
         match &plan.node {
-            Node::Filter { .. } | Node::Join(_) => plan.expressions().into_iter().for_each(|predicate| self.add(predicate)),
+            Node::Filter { .. } | Node::Join(_) | Node::AsofJoin(_) => {
+                plan.expressions().into_iter().for_each(|predicate| self.add(predicate));
+            }
             Node::Project { exprs, .. } => exprs.iter().for_each(|(field, value)| self.inline(field.id, value)),
             Node::Aggregate(aggregate) => aggregate.keys.iter().for_each(|(field, key)| self.inline(field.id, key)),
             Node::Generate(generate) => self.fallible.extend(generate.args.iter().flat_map(Expr::columns)),

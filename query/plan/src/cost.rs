@@ -91,6 +91,16 @@ cost_model! {
     /// Rows in memory whose spellings are checked in the time that grouping one row by its bytes saves.
     checked_spellings_per_row: Ratio = 4.0;
 
+    // Planning a running query again
+    /// The factor between a count and its estimate that may call for another plan.
+    min_misestimate: Ratio = 8.0;
+    /// The rows of the tables of a query, per operator, that justify estimating its cost again.
+    min_replanned_rows: Rows = 10_000.0;
+    /// The remaining work, per operator, that justifies optimizing a query again.
+    min_replanned_work: Probes = 200_000.0;
+    /// The rows of the tables of a query, per leaf, that justify a round trip to count the input of an exchange.
+    min_counted_exchange: Rows = 1e6;
+
     // Eager aggregation
     /// Rows per group that justify an aggregation below a join.
     min_eager_reduction: Ratio = 2.0, forced 0.0;
@@ -128,6 +138,8 @@ cost_model! {
     max_materialized: Rows = 4e6, forced f64::INFINITY;
     /// The largest fraction of probe keys that a useful runtime filter keeps.
     max_filter_selectivity: Ratio = 0.8, forced f64::INFINITY;
+    /// The rows of an expanding join, per row that a semi join before it reads, that justify the semi join.
+    min_reduced_expansion: Ratio = 16.0, forced 0.0;
     /// Rows per key above which a table is assumed to have duplicate keys.
     min_key_repetition: Ratio = 1.2, forced 0.0;
 

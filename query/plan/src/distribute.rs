@@ -121,13 +121,7 @@ impl From<Net> for Placing<'_> {
 impl Placing<'_> {
     /// Whether scans in a plan have run-time filters from above it that may leave few rows, or that a shuffle would lose.
     fn awaits_filters(&self, plan: &Plan) -> bool {
-        let (mut wanted, mut published) = (Vec::new(), self.sent_filters.to_vec());
-        plan.walk(&mut |node| match &node.node {
-            Node::Scan(scan) => wanted.extend(scan.runtime_filters.iter().map(|(id, _)| *id)),
-            Node::Join(join) => published.extend(join.publishes.iter().map(|(id, _)| *id)),
-            _ => {}
-        });
-        wanted.iter().any(|id| !published.contains(id))
+        crate::optimizer::runtime_filters::awaited(plan).any(|id| !self.sent_filters.contains(&id))
     }
 }
 
@@ -325,7 +319,14 @@ fn place_node(plan: Plan, reader: Reader<'_>, net: Placing<'_>) -> (Plan, Place)
             let place = project(&place, &exprs);
             (again(Node::Project { input: Box::new(input), exprs }), place)
         }
-        Node::Join(join) => joins::place_join(id, rows, *join, net),
+        Node::Join(mut join) => {
+            let place = joins::place_join(&mut join, false, net);
+            (again(Node::Join(join)), place)
+        }
+        Node::AsofJoin(mut join) => {
+            let place = joins::place_join(&mut join, true, net);
+            (again(Node::AsofJoin(join)), place)
+        }
         Node::Aggregate(aggregate) => place_aggregate(again, *aggregate, rows, reader, net),
         Node::Window(window) => {
             let (window, place) = windows::place_window(*window, rows, reader, net);

@@ -134,7 +134,8 @@ impl Names {
                 let list = exprs.iter().map(|(field, e)| self.named(field, e));
                 (format!("Project {}", joined(list)), vec![])
             }
-            Node::Join(join) => self.join(join),
+            Node::Join(join) => self.join(join, "join", "residual"),
+            Node::AsofJoin(join) => self.join(join, "ASOF join", "nearest"),
             Node::Aggregate(aggregate) => self.aggregate(aggregate),
             Node::Sort { input, keys, fetch, skip } => {
                 let what = if sorted_below(input, keys).is_some() { "Merge sorted" } else { "Sort" };
@@ -195,7 +196,7 @@ impl Names {
         (format!("Scan {}{kind}: {columns}", crate::names::without_tags(&scan.table)), lines)
     }
 
-    fn join(&self, join: &Join) -> (String, Vec<String>) {
+    fn join(&self, join: &Join, operator: &str, condition: &str) -> (String, Vec<String>) {
         let kind = match &join.kind {
             JoinKind::Inner => "Inner",
             JoinKind::Left => "Left",
@@ -220,7 +221,7 @@ impl Names {
             lines.push(format!("mark: {}", self.column(mark.id)));
         }
         if let Some(residual) = &join.residual {
-            lines.push(format!("residual: {}", self.expr(residual)));
+            lines.push(format!("{condition}: {}", self.expr(residual)));
         }
         if !join.publishes.is_empty() {
             let list = join.publishes.iter().map(|(id, on)| {
@@ -230,7 +231,7 @@ impl Names {
             });
             lines.push(format!("publishes: {}", joined(list)));
         }
-        (format!("{kind} join {on}, build {side}, {}", movement(join)), lines)
+        (format!("{kind} {operator} {on}, build {side}, {}", movement(join)), lines)
     }
 
     fn aggregate(&self, aggregate: &Aggregate) -> (String, Vec<String>) {

@@ -165,6 +165,11 @@ pub enum Node {
         /// Where its rows go.
         kind: ExchangeKind,
     },
+    /// Joins each left row with the nearest right row among those that match; with any one of them if several are equally near.
+    ///
+    /// The kind is inner or left, and the right side is built. The residual is `left value op right value` with `<`, `<=`, `>` or `>=`, and
+    /// defines which row is nearest. Needs feature level 2.
+    AsofJoin(Box<Join>),
 }
 
 /// Literal rows.
@@ -315,7 +320,7 @@ impl Plan {
             | Node::Repeat { input, .. }
             | Node::Exchange { input, .. } => vec![input],
             Node::Window(window) => vec![&window.input],
-            Node::Join(join) => vec![&join.left, &join.right],
+            Node::Join(join) | Node::AsofJoin(join) => vec![&join.left, &join.right],
             Node::Generate(generate) => vec![&generate.input],
             Node::Recursive(recursive) => vec![&recursive.seed.0, &recursive.step.0],
             Node::Aggregate(aggregate) => vec![&aggregate.input],
@@ -334,7 +339,7 @@ impl Plan {
             | Node::Repeat { input, .. }
             | Node::Exchange { input, .. } => vec![input],
             Node::Window(window) => vec![&mut window.input],
-            Node::Join(join) => vec![&mut join.left, &mut join.right],
+            Node::Join(join) | Node::AsofJoin(join) => vec![&mut join.left, &mut join.right],
             Node::Generate(generate) => vec![&mut generate.input],
             Node::Recursive(recursive) => vec![&mut recursive.seed.0, &mut recursive.step.0],
             Node::Aggregate(aggregate) => vec![&mut aggregate.input],
@@ -359,7 +364,7 @@ impl Plan {
             | Node::Repeat { input, .. }
             | Node::Exchange { input, .. } => input.fields(),
             Node::Project { exprs, .. } => exprs.iter().map(|(f, _)| f.clone()).collect(),
-            Node::Join(join) => join.fields(),
+            Node::Join(join) | Node::AsofJoin(join) => join.fields(),
             Node::Generate(generate) => generate.input.fields().into_iter().chain(generate.defines().cloned()).collect(),
             Node::Aggregate(aggregate) => aggregate.fields(),
             Node::Recursive(recursive) => recursive.fields.clone(),

@@ -39,7 +39,9 @@ pub fn nameless(plan: &Plan) -> Plan {
             Node::Exchange { kind: ExchangeKind::Shuffle(by) | ExchangeKind::SkewedShuffle(by, _), .. } => {
                 by.iter_mut().for_each(within);
             }
-            Node::Join(join) => join.publishes.iter_mut().for_each(|(filter, _)| *filter = FilterId(filters.of(*filter))),
+            Node::Join(join) | Node::AsofJoin(join) => {
+                join.publishes.iter_mut().for_each(|(filter, _)| *filter = FilterId(filters.of(*filter)));
+            }
             Node::Scan(scan) => {
                 for (filter, column) in &mut scan.runtime_filters {
                     // Those from outside of the plan are what they are.

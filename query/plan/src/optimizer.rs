@@ -6,6 +6,7 @@
 
 mod abbreviated_keys;
 mod adaptive_preaggregation;
+mod asof_join;
 mod cancellation;
 pub(crate) mod column_pruning;
 mod common_subplan;
@@ -18,7 +19,7 @@ mod eager_aggregation;
 mod empty_result;
 pub(crate) mod estimate;
 pub(crate) mod fallible;
-mod filter_pushdown;
+pub(crate) mod filter_pushdown;
 mod group_key_elimination;
 mod heavy_hitters;
 pub(crate) mod index_joins;
@@ -35,12 +36,15 @@ pub(crate) mod path_pushdown;
 pub(crate) mod predicates;
 mod projection_elimination;
 pub(crate) mod region;
+pub(crate) mod replan;
 pub(crate) mod runtime_filters;
 mod selectivity;
 mod semi_join_deduplication;
+mod semi_join_reduction;
 mod single_row;
 mod split_distinct_aggregates;
 mod sum_rewrite;
+mod transitive_filters;
 pub(crate) mod two_steps;
 mod union_pushdown;
 pub(crate) mod window_to_join;
@@ -90,10 +94,18 @@ pub struct Options {
 }
 
 impl Options {
+    fn estimator(self, statistics: &dyn StatisticsSource, net: Net) -> Estimator<'_> {
+        Estimator::new(statistics, net.leaves, if self.forced { &FORCED } else { &COSTS })
+    }
+
+    fn runs(self, name: &str) -> bool {
+        !self.disabled.membership().any(|(pass, disabled)| disabled && pass.name == name)
+    }
+
     /// Removes the runtime filters that distribution added, if their pass is disabled.
     #[must_use]
     pub fn after_distribution(self, mut query: Query) -> Query {
-        if self.disabled.membership().any(|(pass, disabled)| disabled && pass.name == "runtime_filters") {
+        if !self.runs("runtime_filters") {
             query.plans_mut().into_iter().for_each(runtime_filters::remove_all);
         }
         query
@@ -116,16 +128,25 @@ pub struct PassReport {
 /// # Errors
 /// As [`optimize`].
 pub fn optimize_with(
-    mut query: Query,
+    query: Query,
     statistics: &dyn StatisticsSource,
+    net: Net,
+    options: Options,
+    trace: Option<&mut Vec<PassReport>>,
+) -> Result<Query> {
+    run_passes(query, options.estimator(statistics, net), net, options, trace)
+}
+
+fn run_passes(
+    mut query: Query,
+    estimator: Estimator<'_>,
     net: Net,
     options: Options,
     mut trace: Option<&mut Vec<PassReport>>,
 ) -> Result<Query> {
     let depth = query.depth();
     let run = || {
-        let costs = if options.forced { &FORCED } else { &COSTS };
-        let mut context = Context { estimator: Estimator::new(statistics, net.leaves, costs), net };
+        let mut context = Context { estimator, net };
         let validates = cfg!(debug_assertions) || options.forced;
         if validates {
             validate_after("the front end", &mut query)?;

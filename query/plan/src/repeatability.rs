@@ -56,6 +56,7 @@ pub(crate) fn depends_on_order(node: &Node) -> bool {
         }
         Node::Window(window) => window.first.is_some() || window.calls.iter().any(|(_, call)| window_depends_on_order(call)),
         Node::Recursive(recursive) => recursive.distinct && recursive.fields.iter().any(|field| has_spellings(field.ty)),
+        Node::AsofJoin(_) => true,
         Node::Scan(_)
         | Node::Values(_)
         | Node::SubplanScan(_)

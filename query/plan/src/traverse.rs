@@ -39,7 +39,7 @@ impl Plan {
             Node::Values(values) => values.rows.iter().flatten().collect(),
             Node::Filter { predicate: e, .. } | Node::Repeat { times: e, .. } => vec![e],
             Node::Project { exprs, .. } => exprs.iter().map(|(_, e)| e).collect(),
-            Node::Join(join) => join.on.iter().flat_map(|(l, r)| [l, r]).chain(&join.residual).collect(),
+            Node::Join(join) | Node::AsofJoin(join) => join.on.iter().flat_map(|(l, r)| [l, r]).chain(&join.residual).collect(),
             Node::Aggregate(aggregate) => {
                 let mut all: Vec<&Expr> = aggregate.keys.iter().map(|(_, e)| e).collect();
                 aggregate.calls.iter().for_each(|(_, call)| all.extend(call.expressions()));
@@ -59,7 +59,9 @@ impl Plan {
             Node::Values(values) => values.rows.iter_mut().flatten().collect(),
             Node::Filter { predicate: e, .. } | Node::Repeat { times: e, .. } => vec![e],
             Node::Project { exprs, .. } => exprs.iter_mut().map(|(_, e)| e).collect(),
-            Node::Join(join) => join.on.iter_mut().flat_map(|(l, r)| [l, r]).chain(&mut join.residual).collect(),
+            Node::Join(join) | Node::AsofJoin(join) => {
+                join.on.iter_mut().flat_map(|(l, r)| [l, r]).chain(&mut join.residual).collect()
+            }
             Node::Aggregate(aggregate) => {
                 let mut all: Vec<&mut Expr> = aggregate.keys.iter_mut().map(|(_, e)| e).collect();
                 aggregate.calls.iter_mut().for_each(|(_, call)| all.extend(call.expressions_mut()));
@@ -77,7 +79,7 @@ impl Plan {
     pub fn defines(&self) -> Vec<Field> {
         match &self.node {
             Node::Scan(scan) => scan.columns.iter().chain(&scan.filter_columns).map(|c| c.field.clone()).collect(),
-            Node::Join(join) => match &join.kind {
+            Node::Join(join) | Node::AsofJoin(join) => match &join.kind {
                 crate::JoinKind::LeftMark(mark) => vec![mark.clone()],
                 _ => vec![],
             },
@@ -106,7 +108,7 @@ impl Plan {
                 let keys = aggregate.keys.iter_mut().map(|(field, _)| field);
                 keys.chain(&mut aggregate.grouping_id).chain(aggregate.calls.iter_mut().map(|(field, _)| field)).collect()
             }
-            Node::Join(join) => match &mut join.kind {
+            Node::Join(join) | Node::AsofJoin(join) => match &mut join.kind {
                 crate::JoinKind::LeftMark(mark) => vec![mark],
                 _ => vec![],
             },

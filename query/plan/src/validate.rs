@@ -71,7 +71,7 @@ pub fn validate(query: &Query) -> Result<(), ValidateError> {
 
 /// Collects the run-time filters that the joins of a plan publish.
 fn publications(plan: &Plan, published: &mut HashMap<FilterId, DataType>) -> Result<(), ValidateError> {
-    if let crate::Node::Join(join) = &plan.node {
+    if let crate::Node::Join(join) | crate::Node::AsofJoin(join) = &plan.node {
         for (filter, on) in &join.publishes {
             let problem = match join.on.get(*on as usize) {
                 None => format!("run-time filter {} is over equality {on} of {}", filter.0, join.on.len()),

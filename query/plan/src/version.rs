@@ -95,6 +95,7 @@ impl Plan {
                 || node.defines().iter().any(|field| has_new_collation(field.ty))
                 || node.expressions().into_iter().any(|expr| expr.level() == 2)
                 || match &node.node {
+                    Node::AsofJoin(_) => true,
                     Node::Generate(rows) => {
                         matches!(rows.function, TableFunction::Series | TableFunction::Range) && rows.args.len() > 3
                     }

@@ -17,6 +17,7 @@ use super::indexing::Indexer;
 use super::keys::{KeyCode, KeyForm, integers};
 use super::members::Members;
 use super::narrow::{self, Frame};
+use super::nearest::Nearest;
 use super::pieces::{Pieces, map_tasks};
 use super::runtime_filter::{FilterKeys, MOST_BITS, drops_probe_rows, runtime_filters};
 use super::table::{Bits, JoinTable};
@@ -155,13 +156,15 @@ impl TablePlan {
             true => Alternatives::new(&self.alternatives, (&self.keys(&all), &self.key_types()), &all, ctx)?,
             false => None,
         };
+        let asof = self.asof.map(|order| Nearest::new(&mut index, order, &all, &ctx.cancel));
+        let (by_nearness, nearest) = asof.transpose()?.flatten().unzip();
         let band = match self.band.as_ref().filter(|_| !ctx.settings.no_fast_paths && alternatives.is_none()) {
             Some(values) => Band::new(&mut index, values, &all, &ctx.cancel)?,
-            None => None,
+            None => by_nearness,
         };
         all.columns.truncate(if matches!(index, Index::Members(_) | Index::Extremes(_)) { 0 } else { self.kept });
         let more = ranks.as_ref().map_or(0, Members::memory) + band.as_ref().map_or(0, Band::memory);
-        let more = more + alternatives.as_ref().map_or(0, Alternatives::memory);
+        let more = more + alternatives.as_ref().map_or(0, Alternatives::memory) + nearest.as_ref().map_or(0, |own| own.memory);
         reservation.resize(held + index.memory() + form.memory() + more)?;
         Ok(JoinTable {
             columns: all.columns,
@@ -172,6 +175,7 @@ impl TablePlan {
             form,
             index,
             band,
+            nearest,
             alternatives,
             ranks,
             exact_keys: None,

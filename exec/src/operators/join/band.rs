@@ -16,11 +16,16 @@ use super::index::Index;
 use super::keys::{Integers, integers};
 use crate::batch::canonical;
 use crate::expression::Expression;
-use crate::operators::sort::order::{prefix, sort_parts};
+use crate::operators::sort::order::{Prefixed, prefix, sort_parts};
+use crate::operators::sort::radix;
 use crate::{Batch, CancelToken, Result};
 
 /// With fewer rows a key they are rather looked at all.
 const ROWS_PER_KEY: usize = 8;
+/// So many sorted runs are merged faster than they are sorted anew,
+const FEW_RUNS: usize = 64;
+/// by one thread and without a check for cancellation, if they have at most so many rows.
+const MOST_MERGED: usize = 1 << 21;
 
 /// The values that a band is by, over the build side's columns.
 pub(crate) struct BandValues {
@@ -69,8 +74,13 @@ pub(crate) struct Span {
     end: i64,
 }
 
-/// An entry of an index: value and row.
-type Entry = (i64, u32);
+impl Span {
+    /// All values up to a limit; none without one.
+    pub(super) fn up_to(limit: Option<i64>) -> Span {
+        let (low, high) = limit.map_or((i64::MAX, i64::MIN), |high| (i64::MIN, high));
+        Span { low, high, end: i64::MIN }
+    }
+}
 
 /// A number for each value of an array of FLOATs or DOUBLEs.
 fn floats(array: &ArrayRef, number: impl Fn(f64) -> i64) -> Option<Integers<'_>> {
@@ -83,7 +93,7 @@ fn floats(array: &ArrayRef, number: impl Fn(f64) -> i64) -> Option<Integers<'_>>
 }
 
 /// Numbers that compare as the values do; those of texts as their first bytes do.
-fn ordered(array: &ArrayRef) -> Option<Integers<'_>> {
+pub(super) fn ordered(array: &ArrayRef) -> Option<Integers<'_>> {
     if matches!(array.data_type(), Arrow::Utf8View | Arrow::Dictionary(..)) {
         let texts = canonical(array, DataType::Utf8).ok()?;
         let first = |text: Option<&str>| (prefix(text.unwrap_or_default().as_bytes()) ^ 1 << 63) as i64;
@@ -132,13 +142,26 @@ impl Band {
         let Some((starts, rows)) = index.entries().filter(|(starts, rows)| rows.len() >= starts.len() * ROWS_PER_KEY) else {
             return Ok(None);
         };
-        let mut entries: Vec<Entry> = rows.iter().map(|row| (value_or_least(&values, *row, false), *row)).collect();
-        sort_parts(&starts, &mut entries, &Ord::cmp, cancel)?;
-        rows.iter_mut().zip(&entries).for_each(|(row, entry)| *row = entry.1);
+        let band = Band::sorted(&starts, rows, |row| value_or_least(&values, row, false), cancel)?;
         let complete = values.valid.is_none() && ends.is_none();
         let ends =
             ends.map(|ends| Ends::new(&starts, rows.iter().map(|row| value_or_least(&ends, *row, by.is_end_below)).collect()));
-        Ok(Some(Band { values: entries.into_iter().map(|entry| entry.0).collect(), ends, complete }))
+        Ok(Some(Band { ends, complete, ..band }))
+    }
+
+    /// Sorts the rows of each key by a value. `starts` has the first entry of each key, and then the number of entries.
+    pub(super) fn sorted(starts: &[usize], rows: &mut [u32], value: impl Fn(u32) -> i64, cancel: &CancelToken) -> Result<Band> {
+        let mut entries: Vec<Prefixed> = rows.iter().map(|row| ((value(*row) ^ i64::MIN) as u64, *row)).collect();
+        match starts {
+            // A time series comes as one run from each partition, which a stable sort merges.
+            [_, _] if entries.len() <= MOST_MERGED && entries.chunk_by(|a, b| a.0 <= b.0).nth(FEW_RUNS).is_none() => {
+                entries.sort_by_key(|entry| entry.0);
+            }
+            [_, _] => radix::sort(&mut entries, cancel)?,
+            _ => sort_parts(starts, &mut entries, &Ord::cmp, cancel)?,
+        }
+        rows.iter_mut().zip(&entries).for_each(|(row, entry)| *row = entry.1);
+        Ok(Band { values: entries.iter().map(|entry| entry.0 as i64 ^ i64::MIN).collect(), ends: None, complete: true })
     }
 
     /// Bytes that it holds.
@@ -208,7 +231,7 @@ fn value_or_least(values: &Integers<'_>, row: u32, inverts: bool) -> i64 {
 impl Limits {
     /// What each row of a batch asks for; `None` if a value cannot be computed: no pair may ask for it.
     pub fn spans(&self, batch: &Batch) -> Option<Vec<Span>> {
-        let mut spans = vec![Span { low: i64::MIN, high: i64::MAX, end: i64::MIN }; batch.rows];
+        let mut spans = vec![Span::up_to(Some(i64::MAX)); batch.rows];
         let mut set = |limit: &Option<Limit>, step: i64, put: fn(&mut Span, i64)| {
             let Some(Limit { value, is_inside, margin }) = limit else { return Some(()) };
             let array = value.evaluate(batch).ok()?;

@@ -10,6 +10,7 @@ use super::Shape;
 use super::band::BandValues;
 use super::extremes::Comparison;
 use super::keys::Probes;
+use super::nearest::AsofOrder;
 use super::parted::{Gathered, StoredSide, room};
 use super::partitioning::Partitioning;
 use super::runtime_filter::GrowingFilters;
@@ -47,6 +48,7 @@ pub(crate) struct TablePlan {
     pub has_residual: bool,
     pub comparison: Option<Comparison>,
     pub band: Option<BandValues>,
+    pub asof: Option<AsofOrder>,
     /// The keys of equalities of which every match has one.
     pub alternatives: Vec<Expression>,
     pub null_equals_null: bool,
@@ -146,7 +148,16 @@ pub(crate) enum BuildRows {
 pub(crate) struct Building {
     collected: Collected<Batch>,
     gathered: Gathered,
+    /// Those in memory.
     rows: usize,
+    received: usize,
+}
+
+impl Building {
+    /// All its rows, in memory or on disk.
+    pub fn received(&self) -> usize {
+        self.received
+    }
 }
 
 impl<'a> BuildSink<'a> {
@@ -192,7 +203,8 @@ impl Sink for BuildSink<'_> {
 
     fn local(&self) -> Result<Building> {
         let reservation = self.ctx.memory.reserve("a join");
-        Ok(Building { collected: Collected { batches: vec![], bytes: 0, reservation }, gathered: Gathered::default(), rows: 0 })
+        let collected = Collected { batches: vec![], bytes: 0, reservation };
+        Ok(Building { collected, gathered: Gathered::default(), rows: 0, received: 0 })
     }
 
     fn consume(&self, local: &mut Building, batch: Batch, order: usize) -> Result<bool> {
@@ -202,6 +214,7 @@ impl Sink for BuildSink<'_> {
         let collected = &mut local.collected;
         collected.bytes += distinct_bytes(&batch);
         local.rows += batch.rows;
+        local.received += batch.rows;
         collected.batches.push((order, batch));
         let held = room(collected.bytes, local.rows);
         let stays = match (self.plan.keys.is_empty(), self.plan.kept) {

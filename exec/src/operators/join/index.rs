@@ -67,7 +67,7 @@ pub(crate) struct Cursor {
 pub(crate) struct Wanted<'a> {
     /// About so many at most.
     pub limit: usize,
-    /// One a probe row is enough.
+    /// One a probe row is enough: the last one, in the order of a band.
     pub first_only: bool,
     /// The probe rows that have a match, if they need no further one.
     pub matched: Option<&'a [u64]>,
@@ -195,7 +195,7 @@ fn ranges(offsets: &[u32], codes: &[u64], band: Option<(&Band, &[Span])>, most: 
         band.narrow(&mut ranges, spans);
     }
     if most < u32::MAX {
-        ranges.iter_mut().for_each(|(start, end)| *end = (*end).min(start.saturating_add(most)));
+        ranges.iter_mut().for_each(|(start, end)| *start = (*start).max(end.saturating_sub(most)));
     }
     ranges
 }

@@ -18,6 +18,8 @@ pub(crate) mod keys;
 pub(crate) mod members;
 mod misses;
 mod narrow;
+pub(crate) mod nearest;
+mod nearest_first;
 pub(crate) mod parted;
 pub(crate) mod partitioning;
 mod pieces;

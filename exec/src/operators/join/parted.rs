@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use stoa_plan::NodeId;
 
 use super::build::TablePlan;
+use super::nearest_first::NearestFirst;
 use super::partitioning::Partitioning;
 use super::probe::{Probe, ProbePlan};
 use crate::batch::columns::{concat_batches, distinct_bytes, gather_batch};
@@ -251,7 +252,8 @@ impl LaterJoin {
             return Ok(());
         }
         let mut work = |share, [built, probed]: &[Vec<Stored>; 2]| {
-            let (mut built, mut matches) = (&built[..], Matches::new(&self.probe.ctx));
+            let ordered = self.nearest_first(built, share)?;
+            let (mut built, mut matches) = (&ordered.as_ref().unwrap_or(built)[..], Matches::new(&self.probe.ctx));
             loop {
                 let (rows, reservation) = self.build.side.take(&mut built, share)?;
                 if !built.is_empty() && !self.build.side.has_chunks(share) {
@@ -268,6 +270,13 @@ impl LaterJoin {
             Ok([self.build.side.rewritten(built, share)?, self.probe.rewritten(probed, share)?])
         };
         Share::default().each(&sides, &mut work, &rewrite).map(drop)
+    }
+
+    /// The build rows of an ASOF join in the order of its chunks, if it may have several.
+    fn nearest_first(&self, pieces: &[Stored], share: Share) -> Result<Option<Vec<Stored>>> {
+        let side = &self.build.side;
+        let Some(order) = self.build.plan.asof.filter(|_| side.has_chunks(share)) else { return Ok(None) };
+        NearestFirst { ctx: &side.ctx, layout: &side.layout, order }.sort(side.rewritten(pieces, share)?).map(Some)
     }
 
     /// The probe of some build rows.
@@ -308,6 +317,9 @@ impl LaterJoin {
                 continue;
             }
             probe.begin(&mut state, batch)?;
+            if self.how.asof.is_some() {
+                state.exclude(matches.masks.get(piece).map_or(&[], Vec::as_slice));
+            }
             while let Some(batch) = probe.next_pairs(&mut state)? {
                 if !out(batch)? {
                     return Ok(false);

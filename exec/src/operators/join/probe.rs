@@ -49,6 +49,8 @@ pub(crate) struct ProbePlan {
     pub residual: Option<Residual>,
     /// The limits that the residual has for the values that build rows are in the order of.
     pub limits: Option<Limits>,
+    /// The probe value of an ASOF join.
+    pub asof: Option<Expression>,
     /// The keys of the table's alternatives.
     pub alternatives: Vec<Expression>,
     /// Where the output columns come from.
@@ -68,11 +70,25 @@ pub(crate) struct Probe {
     /// Whether the table's band leaves pairs for which the residual holds.
     in_band: bool,
     first_only: bool,
+    /// Present if its output is reported to an adaptation.
+    pub expected: Option<Expected>,
+}
+
+/// The estimated output of a join.
+#[derive(Clone, Copy)]
+pub(crate) struct Expected {
+    pub rows: f64,
+    /// Those of its probe side.
+    pub probe_rows: f64,
+    /// The number of partitions, of which one probe sees one.
+    pub shares: usize,
 }
 
 /// What a worker holds of the batch that it is probing with.
 #[derive(Default)]
 pub(crate) struct ProbeState {
+    /// The rows of all batches so far.
+    pub rows: usize,
     batch: Option<Batch>,
     codes: Vec<u64>,
     entries: EntryCodes,
@@ -85,6 +101,8 @@ pub(crate) struct ProbeState {
     /// The mask of the probe rows that have a candidate, if keys are unique and it is known.
     found: Option<Vec<u64>>,
     matched: Vec<u64>,
+    /// The mask of the probe rows that get no pair, or empty.
+    excluded: Vec<u64>,
     phase: Phase,
 }
 
@@ -92,6 +110,11 @@ impl ProbeState {
     /// The mask of the probe rows with a match, if their fate depends on that.
     pub fn matched(&mut self) -> &mut [u64] {
         &mut self.matched
+    }
+
+    /// Leaves the probe rows of a mask without pairs, from the next pairs on.
+    pub fn exclude(&mut self, rows: &[u64]) {
+        rows.clone_into(&mut self.excluded);
     }
 }
 
@@ -106,9 +129,14 @@ enum Phase {
 impl Probe {
     pub fn new(how: Arc<ProbePlan>, table: Arc<JoinTable>) -> Probe {
         let covered = how.limits.as_ref().is_some_and(|limits| limits.cover_all);
-        let in_band = covered && table.band.as_ref().is_some_and(|band| band.complete);
-        let first_only = how.shape.first_match_only() && (how.residual.is_none() || in_band);
-        Probe { how, table, in_band, first_only }
+        let in_band = table.nearest.is_some() || covered && table.band.as_ref().is_some_and(|band| band.complete);
+        let first_only = table.nearest.is_some() || how.shape.first_match_only() && (how.residual.is_none() || in_band);
+        Probe { how, table, in_band, first_only, expected: None }
+    }
+
+    /// The same with an estimate. A join that cannot multiply rows needs none.
+    pub fn expecting(self, expected: Option<Expected>) -> Probe {
+        Probe { expected: expected.filter(|_| self.how.shape.pairs && !self.is_unique()), ..self }
     }
 
     /// An empty state.
@@ -118,6 +146,7 @@ impl Probe {
 
     /// Starts on a batch.
     pub fn begin(&self, state: &mut ProbeState, batch: Batch) -> Result<()> {
+        state.rows += batch.rows;
         state.cursor = Cursor::default();
         state.waiting.clear();
         state.found = None;
@@ -135,6 +164,9 @@ impl Probe {
             }
         }
         state.spans = match (&self.table.band, &self.how.limits) {
+            _ if let Some((nearest, value)) = self.table.nearest.as_ref().zip(self.how.asof.as_ref()) => {
+                Some(nearest.spans(&value.evaluate(&batch)?, &self.how.cancel)?)
+            }
             (Some(_), Some(limits)) => limits.spans(&batch),
             _ => None,
         };
@@ -149,12 +181,22 @@ impl Probe {
             state.codes = self.table.form.codes(&keys, batch.rows, &mut state.entries)?;
             self.table.ranks.iter().for_each(|ranks| ranks.replace(&mut state.codes));
         }
-        if self.how.shape.probe != Fate::Drop {
+        if self.tracks_matches() {
             state.matched.clear();
             state.matched.resize(batch.rows.div_ceil(64), 0);
         }
         state.batch = Some(batch);
         Ok(())
+    }
+
+    /// Whether the probe rows with a match are noted.
+    fn tracks_matches(&self) -> bool {
+        self.how.shape.probe != Fate::Drop || self.how.asof.is_some()
+    }
+
+    /// Whether a probe row has at most one pair.
+    fn is_unique(&self) -> bool {
+        self.table.index.is_unique() || self.table.nearest.is_some()
     }
 
     /// The column of the probing batches that an output column is. None if rows that are not probed with would change others.
@@ -203,7 +245,7 @@ impl Probe {
             state.phase = Phase::Rest;
             return Ok(None);
         }
-        let unique = self.table.index.is_unique();
+        let unique = self.is_unique();
         let limit = if unique || self.first_only { batch.rows } else { self.how.limit };
         let band = self.table.band.as_ref().zip(state.spans.as_deref());
         let checked = self.in_band && band.is_some();
@@ -225,6 +267,10 @@ impl Probe {
         if !more {
             state.phase = if self.how.shape.probe == Fate::Drop { Phase::Done } else { Phase::Rest };
         }
+        if !state.excluded.is_empty() {
+            let is_open = |(row, _): &(u32, u32)| state.excluded[*row as usize / 64] >> (row % 64) & 1 == 0;
+            (pairs.probe, pairs.build) = pairs.probe.iter().copied().zip(pairs.build).filter(is_open).unzip();
+        }
         if let Some(residual) = &self.how.residual
             && !checked
             && !pairs.probe.is_empty()
@@ -236,14 +282,8 @@ impl Probe {
             self.table.matched.set(&pairs.build);
         }
         let found = state.found.take().filter(|found| mask::popcount(found) == pairs.probe.len());
-        if self.how.shape.probe != Fate::Drop
-            && let Some(found) = &found
-        {
-            state.matched.clone_from(found);
-        } else if self.how.shape.probe != Fate::Drop {
-            for rows in pairs.probe.chunk_by(|a, b| a / 64 == b / 64) {
-                state.matched[rows[0] as usize / 64] |= rows.iter().fold(0, |word, row| word | 1 << (row % 64));
-            }
+        if self.tracks_matches() {
+            note_matches(&mut state.matched, &pairs.probe, found.as_deref());
         }
         if !self.how.shape.pairs || pairs.probe.is_empty() {
             return Ok(None);
@@ -278,7 +318,7 @@ impl Probe {
 
     /// Whether a batch gives no more rows than it has, and nothing comes after the last one.
     pub fn is_bounded(&self) -> bool {
-        (self.table.index.is_unique() || !self.how.shape.pairs) && self.tail().is_none()
+        (self.is_unique() || !self.how.shape.pairs) && self.tail().is_none()
     }
 
     /// Finds which probe rows have a match without pairs, where the index can. False if it cannot.
@@ -396,6 +436,16 @@ impl Probe {
     /// The build rows that are output when all probe rows are seen, if the join has such.
     pub fn tail(&self) -> Option<Tail<'_>> {
         (self.how.shape.build != Fate::Drop).then_some(Tail { probe: self })
+    }
+}
+
+/// Adds rows to a mask. `known` is the mask of all rows with a match.
+fn note_matches(matched: &mut [u64], rows: &[u32], known: Option<&[u64]>) {
+    if let Some(known) = known {
+        return matched.iter_mut().zip(known).for_each(|(word, known)| *word = *known);
+    }
+    for rows in rows.chunk_by(|a, b| a / 64 == b / 64) {
+        matched[rows[0] as usize / 64] |= rows.iter().fold(0, |word, row| word | 1 << (row % 64));
     }
 }
 

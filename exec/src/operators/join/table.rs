@@ -13,6 +13,7 @@ use super::index::Index;
 use super::keys::KeyForm;
 use super::members::Members;
 use super::narrow::Frame;
+use super::nearest::Nearest;
 use crate::{Reservation, Result};
 
 /// The build side of a join: its rows, and an index from keys to them.
@@ -33,6 +34,8 @@ pub(crate) struct JoinTable {
     pub index: Index,
     /// The order of the rows of each key, if the join compares something besides.
     pub band: Option<Band>,
+    /// The meaning of the band of an ASOF join.
+    pub nearest: Option<Nearest>,
     /// What gives the candidate pairs in place of the index, if the join is by one of several equalities.
     pub alternatives: Option<Alternatives>,
     /// Turns the codes of keys into those of the index, where it has others.

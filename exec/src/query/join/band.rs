@@ -1,7 +1,7 @@
 //! The values in a join condition that build rows can be in the order of, and their limits.
 
 use stoa_plan::optimizer::is_volatile;
-use stoa_plan::{BinaryOp, DataType, Expr, Join, Side};
+use stoa_plan::{BinaryOp, DataType, Expr, Join, Node, Plan, Side};
 
 use super::distance::{Distance, compared_as, distances};
 use crate::operators::join::band::{BandValues, Limit, Limits};
@@ -30,8 +30,9 @@ pub(super) struct Bands {
 }
 
 impl Bands {
-    /// Those of a join one side of which is built.
-    pub fn of(join: &Join, side: Side) -> Option<Bands> {
+    /// Those of an ordinary join one side of which is built.
+    pub fn of(plan: &Plan, side: Side) -> Option<Bands> {
+        let Node::Join(join) = &plan.node else { return None };
         let conjuncts = conjuncts(join.residual.as_ref()?);
         let mut all: Vec<Comparison> =
             distances(&conjuncts).iter().flat_map(|distance| of_distance(join, side, distance)).collect();

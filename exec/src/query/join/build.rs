@@ -3,14 +3,16 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use stoa_plan::{ColumnId, DataType, Expr, Field, Join, JoinKind, Plan, Side};
+use stoa_plan::construct::unary;
+use stoa_plan::{ColumnId, DataType, Expr, Field, Join, JoinKind, Plan, Side, UnaryOp};
 
 use super::band::Bands;
-use super::{Built, alternatives, side_key, swap};
+use super::{Built, alternatives, asof_order, counts, side_key, swap};
 use crate::context::profile::LocalCounts;
-use crate::operators::join::build::{BuildRows, BuildSink, TablePlan};
+use crate::operators::join::build::{BuildRows, BuildSink, Building, TablePlan};
 use crate::operators::join::extremes::Comparison;
 use crate::operators::join::keys::Probes;
+use crate::operators::join::nearest::AsofOrder;
 use crate::operators::join::parted::StoredBuild;
 use crate::operators::join::runtime_filter::FilterKeys;
 use crate::operators::join::{Fate, Shape};
@@ -33,6 +35,9 @@ pub(super) fn build(exec: &Executor<'_>, plan: &Plan, join: &Join, choice: Choic
     let sink = BuildSink::new(exec.ctx, &table_plan, join, join.side(choice.side).rows);
     let locals = pipeline.run(exec.context(), plan.id, &sink)?;
     drop(pipeline);
+    if choice.side == join.build {
+        counts::report_build(exec, join.side(choice.side), locals.iter().map(Building::received).sum(), scope)?;
+    }
     exec.release_broadcast(join.side(choice.side).id, scope);
     let (batches, reservations) = match sink.finish(locals)? {
         BuildRows::InMemory(batches, reservations) => (batches, reservations),
@@ -114,7 +119,15 @@ fn input(exec: &Executor<'_>, plan: &Plan, join: &Join, side: Side, scope: &Scop
         let at = key_column(exec, &side_key(pair, side), layout, (&mut outputs, &mut columns))?;
         keys.push((at, columns.columns[at].field.ty));
     }
-    let band = Bands::of(join, side).map(|bands| bands.values(exec, &columns)).transpose()?;
+    let mut asof = None;
+    if let Some((_, op, value)) = asof_order(plan) {
+        asof =
+            Some(AsofOrder { column: key_column(exec, value, layout, (&mut outputs, &mut columns))?, ty: value.data_type(), op });
+        let predicate = exec.compile(&unary(UnaryOp::IsNotNull, value.clone()), layout)?;
+        let operator = Operator::Filter { predicate, keep: (0..layout.columns.len()).collect() };
+        pipeline.stages.push(Stage { node: plan.id, operator, counted: false });
+    }
+    let band = Bands::of(plan, side).map(|bands| bands.values(exec, &columns)).transpose()?;
     pipeline.layout = columns.clone();
     pipeline.stages.push(Stage { node: plan.id, operator: Operator::Project(outputs), counted: false });
     let shape = Shape::of(join, side);
@@ -127,6 +140,7 @@ fn input(exec: &Executor<'_>, plan: &Plan, join: &Join, side: Side, scope: &Scop
         has_residual: join.residual.is_some(),
         comparison,
         band,
+        asof,
         null_equals_null: join.null_equals_null,
         grouped,
         probes: if exec.inline.is_some() { Probes::Few } else { Probes::Many },

@@ -3,6 +3,7 @@
 mod alternatives;
 mod band;
 mod build;
+mod counts;
 mod distance;
 mod key_filters;
 mod swap;
@@ -11,7 +12,7 @@ mod tests;
 
 use std::sync::Arc;
 
-use stoa_plan::{Expr, Join, JoinKind, Node, Plan, Side};
+use stoa_plan::{BinaryOp, Expr, Join, JoinKind, Node, Plan, Side};
 
 use crate::expression::Expression;
 use crate::operators::join::Shape;
@@ -71,7 +72,11 @@ fn open_filtered(exec: &Executor<'_>, plan: &Plan, join: &Join, scope: &Scope, f
     match built {
         Built::Swapped(_) => return Err(crate::Error::Internal("a join was swapped twice".into())),
         Built::Table(table) => {
-            let probe = Operator::Probe(Box::new(Probe::new(Arc::new(how), table)));
+            let probe = Operator::Probe(Box::new(Probe::new(Arc::new(how), table).expecting(counts::expected(
+                exec,
+                (plan, join.side(side.other())),
+                scope,
+            )?)));
             pipeline.stages.push(Stage { node: plan.id, operator: probe, counted: true });
             pipeline.layout = layout;
         }
@@ -93,7 +98,7 @@ pub(crate) fn table_of(exec: &Executor<'_>, plan: &Plan, join: &Join, scope: &Sc
     if let Some(built) = exec.table(scope, plan.id) {
         return Ok(built);
     }
-    let built = build::build(exec, plan, join, Choice { side: join.build, may_swap: true }, scope)?;
+    let built = build::build(exec, plan, join, Choice { side: join.build, may_swap: asof_order(plan).is_none() }, scope)?;
     scope.keep_table(plan.id, built.clone());
     Ok(built)
 }
@@ -104,7 +109,7 @@ fn build_chain(exec: &Executor<'_>, plan: &Plan, scope: &Scope) -> Result<()> {
     let mut at = plan;
     loop {
         match &at.node {
-            Node::Join(join) => {
+            Node::Join(join) | Node::AsofJoin(join) => {
                 chain.push((at, &**join));
                 at = probe_side(join);
             }
@@ -155,7 +160,8 @@ fn probe_plan(
         shape: Shape::of(join, side),
         keys,
         residual: join.residual.as_ref().map(|e| residual(exec, e, build, input)).transpose()?,
-        limits: band::Bands::of(join, side).map(|bands| bands.limits(exec, input)).transpose()?,
+        limits: band::Bands::of(plan, side).map(|bands| bands.limits(exec, input)).transpose()?,
+        asof: asof_order(plan).map(|(value, ..)| exec.compile(value, input)).transpose()?,
         alternatives: alternatives::keys(exec, join, side.other(), input)?,
         origins,
         types: columns.iter().map(|column| column.field.ty).collect(),
@@ -164,6 +170,11 @@ fn probe_plan(
         cancel: exec.ctx.cancel.clone(),
     };
     Ok((how, Layout { columns }))
+}
+
+/// The comparison of an ASOF join.
+fn asof_order(plan: &Plan) -> Option<(&Expr, BinaryOp, &Expr)> {
+    if let Node::AsofJoin(join) = &plan.node { join.asof_order() } else { None }
 }
 
 /// The probe column that equals an integer key of the build side in every output row, and so saves gathering it.

@@ -49,6 +49,6 @@ impl Authorizer<'_> {
 
     /// The progress that queries report to. Nobody follows it unless they pass [`Authorizer::check_inspection`].
     pub(crate) fn visible_progress<'q>(&self, queries: impl IntoIterator<Item = &'q Query>, progress: &Progress) -> Progress {
-        if queries.into_iter().all(|query| self.check_inspection(query).is_ok()) { progress.clone() } else { Progress::default() }
+        if queries.into_iter().all(|query| self.check_inspection(query).is_ok()) { progress.clone() } else { progress.hidden() }
     }
 }

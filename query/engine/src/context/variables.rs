@@ -106,6 +106,8 @@ pub(crate) struct Effective {
     pub closes_idle: bool,
     pub optimizer: optimizer::Options,
     pub caches_plans: bool,
+    pub adapts_joins: bool,
+    pub forces_adaptation: bool,
 }
 
 impl Default for Variables {
@@ -323,6 +325,8 @@ impl Variables {
                 .filter(|time| *time > 0),
             timeouts: Timeouts::parse(get),
             caches_plans: get("plan_cache") == "ON",
+            adapts_joins: get("adaptive_joins") == "ON",
+            forces_adaptation: get("debug_force_adaptive_joins") == "ON",
             optimizer: optimizer::Options { forced: get("debug_force_optimizers") == "ON", ..self.effective.optimizer },
         };
     }

@@ -118,7 +118,7 @@ fn filling_plan(writes: &Writes, (query, bound): (&QueryText, &Query), def: &Tab
         false => bind_table_rows(query, &info, &queries.view())?,
     };
     let named = Vec::from_iter(def.columns[leading..].iter().map(|column| column.name.clone()));
-    compile_insert(queries, Arc::new(def.clone()), queries.physical(rows)?, &named)
+    compile_insert(queries, Arc::new(def.clone()), queries.adaptable(rows, None)?, &named)
 }
 
 /// Repeats a load after a failover, or if it sets the flag of [`LeafWrite::load`].
@@ -151,8 +151,8 @@ fn write_query(
         LeafWrite::of(writes, &plan, &[]).filter(|_| writes.transactions().open.lock().is_none() && !must_stream.get());
     let loaded = on_leaves.map_or(Ok(false), |write| write.load(writes, &mut *rows, must_stream, cancel));
     if !loaded.map_err(Error::after_delivery)? {
-        let run = |plan: &Query, sink: &mut ResultSink<'_>| {
-            writes.queries().read_admitted(plan, true, cancel, &writes.cx().progress(), sink)
+        let run = |query: &Query, sink: &mut ResultSink<'_>| {
+            writes.adapting(&plan, &[], |progress| writes.queries().read_admitted(query, true, cancel, progress, sink))
         };
         load::fill(writes, &plan, &run, cancel, &mut |batch| rows.push(&batch).map_err(Error::after_delivery))?;
     }

@@ -44,7 +44,8 @@ impl Workers {
             progress,
         };
         let profile = query.execute(values, on, sink)?;
-        self.history.count_view_hits(query.plan(), &profile);
+        let adapted = progress.adaptation().map(|adaptation| adaptation.feedback().plan);
+        self.history.count_view_hits(adapted.as_deref().unwrap_or(query.plan()), &profile);
         Ok(profile)
     }
 

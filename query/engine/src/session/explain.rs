@@ -4,15 +4,19 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
+use stoa_exec::internal::PlanChange;
 use stoa_exec::{CancelToken, Profile, ResultSink};
 use stoa_plan::explain::{self, Explained, tree};
+use stoa_plan::internal::{Basis, Observed, find_node};
 use stoa_plan::names::TableName;
 use stoa_plan::optimizer::{PassReport, explain_views};
 use stoa_plan::write::Write;
 use stoa_plan::{NodeId, Query, StatisticsSource};
 use stoa_sql::{QueryText, Statement};
 
+use crate::plan_cache::Adaptable;
 use crate::plan_json::{Plans, of_json};
+use crate::statements::adaptive;
 use crate::write_plan::{Source, Verb};
 use crate::writes::Writes;
 use crate::writes::compile::{Optimize, compile_explained};
@@ -23,16 +27,18 @@ use crate::{Error, Outcome, Result};
 pub(crate) fn run(writes: &Writes, query: &QueryText, (analyze, as_json): (bool, bool), cancel: &CancelToken) -> Result<Outcome> {
     let start = Instant::now();
     let mut passes = query.traces_optimizer.then(Vec::new);
-    let mut with_views = None;
+    let (mut with_views, mut adaptable) = (None, None);
     let mut optimize = |bound: Query| {
         writes.names().authorizer().check_inspection(&bound)?;
         let tables = writes.queries().view();
         let has_views = bound.scans().iter().any(|scan| !StatisticsSource::materialized_views(&tables, &scan.table).is_empty());
         with_views = has_views.then(|| bound.clone());
         let queries = if query.explained_change().is_some() { writes.queries().clone() } else { writes.queries().explaining() };
-        queries.physical_traced(bound, passes.as_mut())
+        let (plan, own) = queries.adaptable(bound, passes.as_mut())?;
+        adaptable = own.filter(|_| query.explained_change().is_none()).map(Arc::new);
+        Ok(plan)
     };
-    let (mut plans, query) = if let Some(change) = query.explained_change() {
+    let (mut plans, mut query) = if let Some(change) = query.explained_change() {
         write_tree(writes, &writes.names().own_names(change), &mut optimize)?
     } else {
         // EXPLAIN ANALYZE takes no locks, so it refuses FOR UPDATE.
@@ -43,6 +49,12 @@ pub(crate) fn run(writes: &Writes, query: &QueryText, (analyze, as_json): (bool,
         })?;
         (tree(&query), Arc::new(query))
     };
+    let planned = start.elapsed();
+    let (profile, changes) = if analyze { profiled(writes, &mut query, adaptable.as_ref(), cancel)? } else { (None, vec![]) };
+    let times = (planned, start.elapsed() - planned);
+    if !changes.is_empty() {
+        plans = tree(&query);
+    }
     let reads = writes.store().deployment().partitions_read(&query).unwrap_or_default();
     let is_visible = |table: &str, view: &str| {
         let name = TableName::decode(table).sibling(view);
@@ -52,15 +64,6 @@ pub(crate) fn run(writes: &Writes, query: &QueryText, (analyze, as_json): (bool,
         explain_views(bound, &query, &writes.queries().view(), writes.cx().variables.optimizer_options(), &is_visible)
     });
     name_access_paths(writes, &query, views.unwrap_or_default(), &mut plans);
-    let planned = start.elapsed();
-    let profile = if analyze {
-        // The rows are not part of the answer.
-        let sink = &mut ResultSink { take: &mut |_, _| Ok(()), whole: false, complete: false, relay: None };
-        Some(writes.queries().read(&query, cancel, &writes.cx().progress(), sink)?)
-    } else {
-        None
-    };
-    let times = (planned, start.elapsed() - planned);
     let render = |as_json: bool| {
         if as_json {
             stoa_plan::stack::with_depth(query.depth(), || {
@@ -68,11 +71,15 @@ pub(crate) fn run(writes: &Writes, query: &QueryText, (analyze, as_json): (bool,
                 if let Some(passes) = &passes {
                     all["optimizers"] = passes.iter().map(pass_json).collect();
                 }
+                if !changes.is_empty() {
+                    all["plan_changes"] = changes.iter().map(change_json).collect();
+                }
                 serde_json::to_string_pretty(&all)
             })
             .unwrap_or_default()
         } else {
-            text(&plans, profile.as_ref(), &reads, times) + &passes.as_deref().map(passes_text).unwrap_or_default()
+            let changes: String = changes.iter().enumerate().map(|(at, change)| change_text(at + 1, change)).collect();
+            text(&plans, profile.as_ref(), &reads, times) + &changes + &passes.as_deref().map(passes_text).unwrap_or_default()
         }
     };
     if analyze {
@@ -80,6 +87,52 @@ pub(crate) fn run(writes: &Writes, query: &QueryText, (analyze, as_json): (bool,
         writes.cx().diagnostics.earlier().profile = Some(forms);
     }
     Ok(Outcome::Plan(render(as_json)))
+}
+
+/// Runs a plan, and replaces it with the one that ran to the end. Also returns those that were given up.
+fn profiled(
+    writes: &Writes,
+    query: &mut Arc<Query>,
+    adaptable: Option<&Arc<Adaptable>>,
+    cancel: &CancelToken,
+) -> Result<(Option<Profile>, Vec<PlanChange>)> {
+    let first = query.clone();
+    adaptive::run(writes.queries(), adaptable, (&first, &[]), &writes.cx().progress(), |progress| {
+        // The rows are not part of the answer.
+        let sink = &mut ResultSink { take: &mut |_, _| Ok(()), whole: false, complete: false, relay: None };
+        let profile = Some(writes.queries().read(&first, cancel, progress, sink)?);
+        let Some(adaptation) = progress.adaptation() else { return Ok((profile, vec![])) };
+        *query = adaptation.feedback().plan;
+        Ok((profile, adaptation.changes()))
+    })
+}
+
+fn estimated_rows(change: &PlanChange) -> f64 {
+    find_node(&change.plan, change.observed.node).map_or(0.0, |node| node.rows.round())
+}
+
+fn change_text(number: usize, change: &PlanChange) -> String {
+    let Observed { node, rows, basis } = change.observed;
+    let how = if basis == Basis::Counted { "counted" } else { "projected" };
+    let mark = |id| Vec::from_iter((id == node).then(|| format!("{how} rows={rows:.0}")));
+    format!(
+        "\nplan change {number} after {:.2} ms: {rows:.0} rows {how}, {} estimated. The plan before it:\n{}",
+        change.after.as_secs_f64() * 1e3,
+        estimated_rows(change),
+        explain::text(&tree(&change.plan), Some(&mark))
+    )
+}
+
+fn change_json(change: &PlanChange) -> Value {
+    let Observed { node, rows, basis } = change.observed;
+    json!({
+        "after_ms": change.after.as_secs_f64() * 1e3,
+        "node": node.0,
+        "expected_rows": estimated_rows(change),
+        "rows": rows.round(),
+        "projected": basis != Basis::Counted,
+        "plans": of_json(&tree(&change.plan), None, "", Default::default())["plans"].take(),
+    })
 }
 
 type Properties = Vec<(String, Explained)>;

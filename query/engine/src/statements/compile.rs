@@ -110,11 +110,12 @@ impl Queries {
             return for_update::compile(self, text);
         }
         let (bound, columns) = stoa_sql::bind_result(text, &self.view())?;
-        let plan = Arc::new(self.physical(bound)?);
+        let (plan, adaptable) = self.adaptable(bound, None)?;
+        let (plan, adaptable) = (Arc::new(plan), adaptable.map(Arc::new));
         // A small query may be run twice, on a thread that must not sleep.
         let small = (self.recording.is_some() && !plan.plans().into_iter().any(has_volatile_calls))
             .then(|| PreparedQuery::shared(plan.clone()));
-        Ok(CompiledQuery { plan, small, metadata: self.result_metadata(&columns), locks: None })
+        Ok(CompiledQuery { plan, small, adaptable, metadata: self.result_metadata(&columns), locks: None })
     }
 
     /// Caches a statement that was compiled on this basis.

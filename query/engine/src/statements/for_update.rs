@@ -69,7 +69,7 @@ pub(super) fn compile(queries: &Queries, text: &QueryText) -> Result<CompiledQue
     let plan = Arc::new(plan_window(queries, bound.query.clone(), first_window(&bound))?);
     let metadata = queries.result_metadata(&bound.columns);
     let locks = RowLocks { bound, prepared: PreparedQuery::shared(plan.clone()), is_shared: text.shares_rows() };
-    Ok(CompiledQuery { plan, small: None, metadata, locks: Some(locks) })
+    Ok(CompiledQuery { plan, small: None, adaptable: None, metadata, locks: Some(locks) })
 }
 
 pub(super) fn run(

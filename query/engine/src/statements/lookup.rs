@@ -74,7 +74,8 @@ impl Queries {
         cancel: Option<&CancelToken>,
     ) -> Option<Result<Answer<'q>>> {
         let (store, transactions, may_wait) = (self.store(), self.transactions(), cancel.is_some());
-        let query = kept.small.as_ref().filter(|query| query.may_be_small())?;
+        let is_replanned = kept.adaptable.is_some() && self.cx().variables.effective().forces_adaptation;
+        let query = kept.small.as_ref().filter(|query| query.may_be_small() && !is_replanned)?;
         (transactions.has_default_modes() && transactions.locks().can_read_now(store, query.plan())).then_some(())?;
         let joins = !may_wait || transactions.admit_read(query.plan()).ok()?;
         if let Some(open) = &mut *transactions.open.try_lock()? {

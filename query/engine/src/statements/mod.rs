@@ -1,5 +1,6 @@
 //! Compiles queries, and runs them in the transaction of their session.
 
+pub(crate) mod adaptive;
 mod cache;
 pub(crate) mod catalog;
 mod compile;
@@ -31,7 +32,7 @@ use crate::context::Context;
 use crate::history::{self, Ran};
 use crate::names::Namespace;
 use crate::names::view::View;
-use crate::plan_cache::{BindSettings, CompiledQuery, Values};
+use crate::plan_cache::{Adaptable, BindSettings, CompiledQuery, Values};
 use crate::transaction::Transactions;
 use crate::transaction::lock_tables::scopes_read;
 use crate::transaction::open::Open;
@@ -181,7 +182,11 @@ impl Queries {
     ) -> Result<()> {
         match &query.locks {
             Some(locks) => out.send(for_update::run(self, query, locks, values, cancel)?),
-            None => self.described_rows(&query.with_values(values), &query.metadata, cancel, progress, out),
+            None => {
+                let plan = query.with_values(values);
+                let run = |progress: &Progress| self.described_rows(&plan, &query.metadata, cancel, progress, out);
+                adaptive::run(self, query.adaptable.as_ref(), (&plan, values), progress, run)
+            }
         }
     }
 
@@ -222,6 +227,8 @@ impl Queries {
             }
         }?;
         if profile.wall >= history::LEAST {
+            let adapted = progress.adaptation().map(|adaptation| adaptation.feedback().plan);
+            let plan = adapted.as_deref().unwrap_or(plan);
             *self.cx().diagnostics.ran.lock() =
                 Some(Ran::new(plan, &profile, self.names().authorizer().check_inspection(plan).is_err()));
         }
@@ -235,7 +242,7 @@ impl Queries {
 
     /// Optimizes and distributes a bound query.
     pub(crate) fn physical(&self, query: Query) -> Result<Query> {
-        self.physical_traced(query, None)
+        self.optimized(query, None, &mut |_| {})
     }
 
     /// The same for a query over rows in memory, which must not get the locks, keys or statistics of a table with their name.
@@ -248,16 +255,36 @@ impl Queries {
         self.physical(query)
     }
 
-    pub(crate) fn physical_traced(&self, query: Query, trace: Option<&mut Vec<optimizer::PassReport>>) -> Result<Query> {
+    /// As [`Queries::physical`], for a query that may change its plan while it runs. `trace` gets a report of each pass.
+    pub(crate) fn adaptable(
+        &self,
+        query: Query,
+        trace: Option<&mut Vec<optimizer::PassReport>>,
+    ) -> Result<(Query, Option<Adaptable>)> {
+        let mut adaptable = None;
+        Ok((self.optimized(query, trace, &mut |bound| adaptable = adaptive::prepare(self, bound))?, adaptable))
+    }
+
+    /// `inspect` sees the input of the optimizer.
+    fn optimized(
+        &self,
+        query: Query,
+        trace: Option<&mut Vec<optimizer::PassReport>>,
+        inspect: &mut dyn FnMut(&Query),
+    ) -> Result<Query> {
         self.transactions().locks().wait_to_read(&query)?;
         let view = self.view();
         let options = view.settings.optimizer;
         let optimize = |query| {
-            let query = optimizer::optimize_with(query, &view, self.store().net(), options, trace)?;
-            Ok(stoa_plan::stack::with_depth(query.depth(), || options.after_distribution(self.store().distribute(query))))
+            inspect(&query);
+            Ok(self.distributed(optimizer::optimize_with(query, &view, self.store().net(), options, trace)?, options))
         };
         let Some(recording) = &self.recording else { return optimize(query) };
         let deciding = deciding_parameters(&query, &view);
         recording.parameters.optimized(query, &deciding, optimize)
+    }
+
+    fn distributed(&self, optimized: Query, options: optimizer::Options) -> Query {
+        stoa_plan::stack::with_depth(optimized.depth(), || options.after_distribution(self.store().distribute(optimized)))
     }
 }

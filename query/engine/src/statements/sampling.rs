@@ -32,6 +32,11 @@ pub(crate) struct Sampler {
 }
 
 impl Sampler {
+    /// One that uses only cached samples. A worker of a running query must not start another.
+    pub fn without_drawing() -> Sampler {
+        Sampler { deadline: Instant::now().into() }
+    }
+
     /// Answers a request from the sample of a stored table, and notes for which values of parameters the answer holds.
     pub fn answer(&self, queries: &Queries, scan: &Scan, request: &SampleRequest) -> Option<Sampled> {
         let table_rows = queries.store().row_count(&scan.table).filter(|rows| *rows > 0)?;
@@ -54,7 +59,8 @@ impl Sampler {
         samples.get(&key, table_rows, definitions).or_else(|| {
             let statement = queries.cx().activity.cancel();
             let limit = statement.time_left().map_or(TIME_LIMIT, |left| TIME_LIMIT.min(left / 4));
-            let left = self.deadline.get_or_init(|| Instant::now() + limit).checked_duration_since(Instant::now())?;
+            let left = self.deadline.get_or_init(|| Instant::now() + limit).saturating_duration_since(Instant::now());
+            (!left.is_zero()).then_some(())?;
             statement.check().ok()?;
             let sample = draw(store, scan, columns, step(table_rows), left).map(Arc::new);
             let mut drawn = Drawn { sample, table_rows, definitions, time: Instant::now() };

@@ -24,6 +24,7 @@ use super::stream::WriteStream;
 use crate::context::client::ClientFiles;
 use crate::file_tables::file_options;
 use crate::names::files::or_cancelled;
+use crate::statements::adaptive;
 use crate::transaction::lock_waits;
 use crate::{Error, FileRows, Result, Rows, count, file_table};
 
@@ -37,7 +38,8 @@ pub(crate) fn copy(writes: &Writes, copy: &Copy, dialect: Dialect, cancel: &Canc
 /// The rows of a query into a file or a folder, which is there when all of them are.
 fn write(writes: &Writes, query: &QueryText, path: &Path, options: &FileOptions, cancel: &CancelToken) -> Result<String> {
     let options = Options { cancel: Cancel(cancel.flag().clone()), ..file_options(options)? };
-    let plan = writes.queries().physical(stoa_sql::internal::bind_export(query, &writes.queries().view())?)?;
+    let (plan, adaptable) =
+        writes.queries().adaptable(stoa_sql::internal::bind_export(query, &writes.queries().view())?, None)?;
     let (mut out, mut failed) = (CopyWriter::new(path, &options)?, None);
     let mut write = |schema: &SchemaRef, batches| -> Result<()> {
         let export = writes.cx().file_export(schema);
@@ -50,12 +52,9 @@ fn write(writes: &Writes, query: &QueryText, path: &Path, options: &FileOptions,
             stoa_exec::Error::Cancelled
         })
     };
-    let ran = writes.queries().read(
-        &plan,
-        cancel,
-        &writes.cx().progress(),
-        &mut ResultSink { take: &mut take, whole: false, complete: false, relay: None },
-    );
+    let (plan, sink) = (Arc::new(plan), &mut ResultSink { take: &mut take, whole: false, complete: false, relay: None });
+    let run = |progress: &_| writes.queries().read(&plan, cancel, progress, sink);
+    let ran = adaptive::run(writes.queries(), adaptable.map(Arc::new).as_ref(), (&plan, &[]), &writes.cx().progress(), run);
     if let Some(error) = failed {
         return Err(error);
     }

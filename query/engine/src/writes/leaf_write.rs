@@ -57,8 +57,10 @@ impl LeafWrite {
 
     /// The same for a distributed query that has all columns of the table. The session reports any error of compiling.
     pub fn insert(writes: &Writes, def: &TableDef, rows: &Query) -> Option<LeafWrite> {
-        let plan =
-            writes.store().has_leaf_writes().then(|| compile_insert(writes.queries(), def.clone().into(), rows.clone(), &[]))?;
+        let plan = writes
+            .store()
+            .has_leaf_writes()
+            .then(|| compile_insert(writes.queries(), def.clone().into(), (rows.clone(), None), &[]))?;
         LeafWrite::of(writes, &plan.ok()?, &[])
     }
 

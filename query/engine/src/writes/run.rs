@@ -11,7 +11,7 @@ use stoa_columnstore::internal::has_global_keys;
 use stoa_exec::internal::PreparedQuery;
 use stoa_exec::write::internal::{Operator, Piece, Reports, WriteHost};
 use stoa_exec::write::{WriteCounts, id_columns};
-use stoa_exec::{CancelToken, Profile, ResultSink};
+use stoa_exec::{CancelToken, Profile, Progress, ResultSink};
 use stoa_plan::write::{ConflictAction, OnConflict, WriteKind};
 use stoa_plan::{Literal, ParameterId};
 use stoa_sql::{IsolationLevel, OnDuplicate, Statement};
@@ -128,11 +128,13 @@ impl Execution<'_> {
     /// Passes the rows of the source to `take`; `run` executes a query.
     fn read(
         self,
-        run: impl FnOnce(&PreparedQuery<'_>, &mut ResultSink<'_>) -> Result<Profile>,
+        run: impl FnOnce(&PreparedQuery<'_>, &Progress, &mut ResultSink<'_>) -> Result<Profile>,
         take: &mut Take<'_>,
     ) -> Result<()> {
         match (&self.plan.source, self.rows) {
-            (Source::Query(query), _) => streamed::each(|sink| run(query, sink), take)?,
+            (Source::Query(query), _) => {
+                streamed::each(|sink| self.writes.adapting(self.plan, self.values, |progress| run(query, progress, sink)), take)?
+            }
             (Source::Literals(_), Some(rows)) => take(rows.clone()),
             (Source::Empty, _) => Ok(()),
             (Source::Literals(_) | Source::Stream, _) => Err(Error::Invalid("the write plan was given no rows".into())),
@@ -144,12 +146,15 @@ impl Execution<'_> {
         writes.cx().diagnostics.forget_generated_ids();
         let host = SessionHost { writes, def: plan.def(), values, ctx: &writes.store().write_context(cancel) };
         let (mut sink, mut names) = (DirectSink::default(), RowNames::default());
-        self.read(|query, sink| writes.run_committed(&query.with_values(values), cancel, sink), &mut |batch| {
-            cancel.check()?;
-            let rows = plan.program.new_rows(Piece { columns: batch.columns().to_vec(), names }, &host)?;
-            names.first += batch.num_rows() as u64;
-            rows.map_or(Ok(()), |rows| sink.push(writes, plan, rows))
-        })?;
+        self.read(
+            |query, progress, sink| writes.queries().read_committed(&query.with_values(values), cancel, progress, sink),
+            &mut |batch| {
+                cancel.check()?;
+                let rows = plan.program.new_rows(Piece { columns: batch.columns().to_vec(), names }, &host)?;
+                names.first += batch.num_rows() as u64;
+                rows.map_or(Ok(()), |rows| sink.push(writes, plan, rows))
+            },
+        )?;
         sink.finish(writes, plan, cancel)
     }
 
@@ -218,8 +223,8 @@ impl Execution<'_> {
     fn in_session(self, host: &SessionHost<'_>, transaction: &mut dyn Transaction) -> Result<Done> {
         let Execution { writes, plan, cancel, .. } = self;
         let mut operator = Operator::new(plan.program.clone(), self.reports(), host.ctx.clone());
-        let input = |query: &PreparedQuery<'_>, sink: &mut ResultSink<'_>| {
-            streamed::input(writes, &*transaction, (query, self.values), cancel, sink)
+        let input = |query: &PreparedQuery<'_>, progress: &Progress, sink: &mut ResultSink<'_>| {
+            streamed::input(writes, &*transaction, (query, self.values), (cancel, progress), sink)
         };
         self.read(input, &mut |rows| operator.push(&rows, host))?;
         let mut returned = Returned::new(plan.returning.as_ref(), host);

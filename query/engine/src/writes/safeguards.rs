@@ -39,7 +39,7 @@ fn uses_key(query: &Query, scan: &Scan, def: &TableDef) -> bool {
     let keys: Vec<ColumnId> = read.filter(|column| leading.contains(&column.ordinal)).map(|column| column.field.id).collect();
     let mut found = scan.filters.iter().any(|filter| restricts(filter, &keys));
     query.root.walk(&mut |plan| {
-        if let Node::Join(join) = &plan.node
+        if let Node::Join(join) | Node::AsofJoin(join) = &plan.node
             && matches!(join.kind, JoinKind::Inner | JoinKind::LeftSemi | JoinKind::RightSemi)
         {
             found |= join.on.iter().any(|(left, right)| is_key(left, &keys) || is_key(right, &keys));

@@ -1,12 +1,16 @@
 //! Runs the source query of a write, and hands on its rows as they come: however many they are, few are in memory.
 
+use std::sync::Arc;
+
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use stoa_exec::internal::{ParameterValues, PreparedQuery};
-use stoa_exec::{CancelToken, Profile, ResultSink};
+use stoa_exec::{CancelToken, Profile, Progress, ResultSink};
 use stoa_plan::Query;
 
 use super::Writes;
+use crate::statements::adaptive;
+use crate::write_plan::{Source, WritePlan};
 use crate::{Error, Result, Transaction};
 
 /// Runs a plan.
@@ -34,10 +38,10 @@ pub(crate) fn input(
     writes: &Writes,
     transaction: &dyn Transaction,
     (query, values): (&PreparedQuery<'_>, &ParameterValues),
-    cancel: &CancelToken,
+    (cancel, progress): (&CancelToken, &Progress),
     sink: &mut ResultSink<'_>,
 ) -> Result<Profile> {
-    let progress = writes.names().authorizer().visible_progress([query.plan()], &writes.cx().progress());
+    let progress = writes.names().authorizer().visible_progress([query.plan()], progress);
     match transaction.stream_prepared(query, values, cancel, &progress, sink) {
         Err(Error::Delivered(error)) => Err(*error),
         done => done,
@@ -48,6 +52,13 @@ impl Writes {
     /// Runs a plan over what is committed, for a table.
     pub(crate) fn run_committed(&self, plan: &Query, cancel: &CancelToken, sink: &mut ResultSink<'_>) -> Result<Profile> {
         self.queries().read_committed(plan, cancel, &self.cx().progress(), sink)
+    }
+
+    /// Calls `run` with the progress under which the source of a plan runs, and may be planned again.
+    pub(crate) fn adapting<T>(&self, plan: &WritePlan, values: &ParameterValues, run: impl FnOnce(&Progress) -> T) -> T {
+        let (Some(adaptable), Source::Query(source)) = (&plan.adaptable, &plan.source) else { return run(&self.cx().progress()) };
+        let source = Arc::new(source.with_values(values).into_owned());
+        adaptive::run(self.queries(), Some(adaptable), (&source, values), &self.cx().progress(), run)
     }
 
     /// Runs what writes the rows of a query while it runs, again if nodes fail under it: no row of the first run is anywhere then.

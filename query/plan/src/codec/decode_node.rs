@@ -30,6 +30,7 @@ fn node(from: wire::plan::Reader<'_>, depth: usize, budget: &mut Budget) -> Deco
         Which::Filter(from) => filter(from, depth, budget),
         Which::Project(from) => project(from, depth, budget),
         Which::Join(from) => join(from?, depth, budget).map(Node::Join),
+        Which::AsofJoin(from) => join(from?, depth, budget).map(Node::AsofJoin),
         Which::Aggregate(from) => aggregate(from?, depth, budget).map(Node::Aggregate),
         Which::Sort(from) => sort(from, depth, budget),
         Which::Limit(from) => row_limit(from, depth, budget),

@@ -27,6 +27,7 @@ pub(super) fn plan(plan: &Plan, mut to: wire::plan::Builder<'_>, depth: usize, b
         Node::Values(from) => values(from, to.init_values(), budget),
         Node::SubplanScan(from) => subplan_scan(from, to.init_subplan_scan()),
         Node::Join(from) => join(from, to.init_join(), depth, budget),
+        Node::AsofJoin(from) => join(from, to.init_asof_join(), depth, budget),
         Node::Generate(from) => generate(from, to.init_generate(), depth, budget),
         Node::Recursive(from) => recursive(from, to.init_recursive(), depth, budget),
         Node::Aggregate(from) => aggregate(from, to.init_aggregate(), depth, budget),

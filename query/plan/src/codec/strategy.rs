@@ -175,6 +175,7 @@ fn big(inner: BoxedStrategy<Plan>) -> impl Strategy<Value = Node> {
     let union = (vec((inner.clone(), vec(any::<u32>().prop_map(ColumnId), 0..3)), 0..3), vec(field(), 0..3));
     prop_oneof![
         join(inner.clone()).prop_map(|join| Node::Join(Box::new(join))),
+        join(inner.clone()).prop_map(|join| Node::AsofJoin(Box::new(join))),
         recursive(inner.clone()).prop_map(|recursive| Node::Recursive(Box::new(recursive))),
         generate(inner.clone()).prop_map(|generate| Node::Generate(Box::new(generate))),
         aggregate(inner.clone()).prop_map(|aggregate| Node::Aggregate(Box::new(aggregate))),

@@ -29,7 +29,7 @@ pub(super) fn run(query: &mut Query, net: Net) {
 /// `lost` gets the runtime filters of collation keys, whose joins no longer show the collation. So many strings make no filter anyway.
 fn rewrite(plan: &mut Plan, net: Net, next: &mut ColumnId, lost: &mut Vec<FilterId>) {
     plan.inputs_mut().into_iter().for_each(|input| rewrite(input, net, next, lost));
-    if let Node::Join(join) = &mut plan.node
+    if let Node::Join(join) | Node::AsofJoin(join) = &mut plan.node
         && (net.always_shuffle || join.left.rows.min(join.right.rows) > COSTS.max_cached_table)
         && lacks_columns(join)
     {

@@ -3,15 +3,17 @@
 use super::{FILTER_KEYS, HashKey, Place, Placing, Reader, can_route, equates, exchange, merged, place_for, skew};
 use crate::cost::COSTS;
 use crate::optimizer::index_joins::is_index_join;
-use crate::{ColumnId, DataType, ExchangeKind, Expr, FilterId, Join, JoinKind, Node, NodeId, Plan, Side, Skew};
+use crate::{ColumnId, DataType, ExchangeKind, Expr, FilterId, Join, JoinKind, Plan, Side, Skew};
 
 /// Keys that a place remembers at most; more would only cost time.
 const MAX_KEYS: usize = 16;
 
-pub(super) fn place_join(id: NodeId, rows: f64, mut join: Join, net: Placing<'_>) -> (Plan, Place) {
+/// Adds the exchanges of a join and of its inputs, and returns where its rows are. In an ASOF join each left row must meet all right rows
+/// of its key in one place, as in a left join.
+pub(super) fn place_join(join: &mut Join, is_asof: bool, net: Placing<'_>) -> Place {
     let (build, probe) = (join.build, join.build.other());
     // Otherwise the build side can be sent to the scan.
-    let keeps_build = emits(&join.kind, build) && net.indexes.is_some_and(|indexes| is_index_join(&join, indexes));
+    let keeps_build = emits(&join.kind, build) && net.indexes.is_some_and(|indexes| is_index_join(join, indexes));
     let has_many_keys = net.leaves > 1 && (net.always_shuffle || join.side(build).rows > COSTS.max_selective_filter);
     let is_relayed = |key: u32| net.has_relays() && join.keys(build).nth(key as usize).is_some_and(is_sendable_key);
     let own = join.publishes.iter().filter(|(_, key)| has_many_keys || is_relayed(*key)).map(|(id, _)| *id);
@@ -24,7 +26,7 @@ pub(super) fn place_join(id: NodeId, rows: f64, mut join: Join, net: Placing<'_>
     let filtered = with_own.awaits_filters(&join.left) || with_own.awaits_filters(&join.right);
     let (left, right) = if build == Side::Left { (build_place, probe_place) } else { (probe_place, build_place) };
     let shape = Shape {
-        kind: &join.kind,
+        kind: if is_asof { &JoinKind::Left } else { &join.kind },
         on: &join.on,
         build,
         rows: (join.left.rows, join.right.rows),
@@ -35,9 +37,8 @@ pub(super) fn place_join(id: NodeId, rows: f64, mut join: Join, net: Placing<'_>
         net,
     };
     let decision = decide(&shape, &left, &right);
-    let decision = with_skew(&decision, &shape, &join, &left, &right).unwrap_or(decision);
-    let place = add_exchanges(decision, &mut join, &left, &right);
-    (Plan { id, rows, node: Node::Join(Box::new(join)) }, place)
+    let skewed = if is_asof { None } else { with_skew(&decision, &shape, join, &left, &right) };
+    add_exchanges(skewed.unwrap_or(decision), join, &left, &right)
 }
 
 /// Whether leaves can make a runtime filter of any number of values of this build key.

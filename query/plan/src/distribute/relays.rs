@@ -32,7 +32,9 @@ fn has_unknown_filters(root: &Plan) -> bool {
     let (mut used, mut estimated) = (vec![], vec![]);
     root.walk(&mut |plan| match &plan.node {
         Node::Scan(scan) => used.extend(scan.runtime_filters.iter().map(|(id, _)| *id)),
-        Node::Join(join) if has_statistics(join.side(join.build)) => estimated.extend(join.publishes.iter().map(|(id, _)| *id)),
+        Node::Join(join) | Node::AsofJoin(join) if has_statistics(join.side(join.build)) => {
+            estimated.extend(join.publishes.iter().map(|(id, _)| *id));
+        }
         _ => {}
     });
     used.iter().any(|id| !estimated.contains(id))

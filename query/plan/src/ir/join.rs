@@ -1,7 +1,7 @@
 //! The join node, its kinds and its output columns.
 
 use super::{Field, FilterId, Plan};
-use crate::Expr;
+use crate::{BinaryOp, Expr};
 
 /// Joins `left` and `right`.
 ///
@@ -92,6 +92,15 @@ impl Join {
     #[must_use]
     pub fn filter_collation(&self, equality: u32) -> Option<crate::Collation> {
         self.keys(self.build.other()).nth(equality as usize)?.as_collation_key().map(|(_, collation)| collation)
+    }
+
+    /// The residual of an ASOF join: the left value, the operator and the right value.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn asof_order(&self) -> Option<(&Expr, BinaryOp, &Expr)> {
+        use BinaryOp::{Gt, GtEq, Lt, LtEq};
+        let Expr::Binary { op: op @ (Lt | LtEq | Gt | GtEq), left, right, .. } = self.residual.as_ref()? else { return None };
+        Some((left, *op, right))
     }
 
     /// One of its inputs.

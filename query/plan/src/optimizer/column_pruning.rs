@@ -65,7 +65,7 @@ fn prune(plan: &mut Plan, needed: &Needed) {
             let below: Needed = exprs.iter().flat_map(|(_, e)| e.columns()).collect();
             prune(input, &below);
         }
-        Node::Join(join) => prune_join(join, needed),
+        Node::Join(join) | Node::AsofJoin(join) => prune_join(join, needed),
         Node::Aggregate(aggregate) => prune_aggregate(aggregate, needed),
         // Rounds read all columns, and rows are compared by all.
         Node::Recursive(recursive) => {

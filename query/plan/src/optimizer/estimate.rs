@@ -5,9 +5,11 @@
 
 mod common_values;
 mod computed;
+pub(crate) mod corrections;
 mod generated;
 mod joins;
 pub(crate) mod sampled;
+mod scans;
 mod texts;
 mod windows;
 
@@ -17,6 +19,7 @@ use std::rc::Rc;
 use hashbrown::{HashMap, HashSet};
 
 pub use self::common_values::CommonValues;
+use self::corrections::Corrections;
 pub use self::joins::{JoinShape, equalities, joined};
 use self::texts::TextScale;
 use super::cancellation::Poller;
@@ -25,8 +28,8 @@ use super::single_row::is_single_row;
 use crate::cost::CostModel;
 use crate::paths::{Path, has_path};
 use crate::{
-    Aggregate, AggregateCall, AggregateFunction, ColumnId, ColumnStatistics, DataType, Expr, Node, Plan, Query, Scan,
-    StatisticsSource, SubplanKind, TableStatistics, Value,
+    Aggregate, AggregateCall, AggregateFunction, ColumnId, DataType, Expr, Node, Plan, Query, StatisticsSource, SubplanKind,
+    TableStatistics, Value,
 };
 
 /// Rows of a table that nothing is known of.
@@ -222,6 +225,8 @@ pub struct Estimator<'a> {
     /// The shared subplans that provably have at most one row.
     pub(super) single_row_subplans: HashSet<u32>,
     samples: Option<sampled::Samples>,
+    /// What a run of the query has shown.
+    pub corrections: Corrections,
     poller: Poller,
 }
 
@@ -243,6 +248,7 @@ impl<'a> Estimator<'a> {
             shared: HashMap::new(),
             single_row_subplans: HashSet::new(),
             samples: None,
+            corrections: Corrections::default(),
             poller: Poller::default(),
         }
     }
@@ -291,11 +297,17 @@ impl<'a> Estimator<'a> {
         self.node(plan, inputs)
     }
 
-    fn node(&self, plan: &Plan, mut inputs: Vec<Estimate>) -> Estimate {
+    fn node(&self, plan: &Plan, inputs: Vec<Estimate>) -> Estimate {
         self.poller.poll(self.statistics);
+        let mut estimate = self.uncorrected(plan, inputs);
+        self.corrections.apply(plan, &mut estimate);
+        estimate
+    }
+
+    fn uncorrected(&self, plan: &Plan, mut inputs: Vec<Estimate>) -> Estimate {
         let first = if inputs.is_empty() { Estimate::default() } else { inputs.remove(0) };
         match &plan.node {
-            Node::Scan(scan) => self.scan(scan),
+            Node::Scan(scan) => scans::estimate(self, scan),
             Node::Values(values) => {
                 let rows = values.rows.len() as f64;
                 let columns = values.fields.iter().map(|f| (f.id, ColumnEstimate::of(rows))).collect();
@@ -320,6 +332,7 @@ impl<'a> Estimator<'a> {
                 Some(right) => joined(&JoinShape::of(join), &first, &right),
                 None => first,
             },
+            Node::AsofJoin(join) => joins::nearest(join, first, &inputs.pop().unwrap_or_default()),
             Node::Aggregate(aggregate) => aggregate_estimate(aggregate, &first),
             Node::Sort { fetch, .. } | Node::Limit { fetch, .. } => {
                 let mut out = first;
@@ -348,52 +361,6 @@ impl<'a> Estimator<'a> {
             Node::Generate(generate) => generated::estimate(generate, first),
             Node::Repeat { .. } | Node::Exchange { .. } => first,
         }
-    }
-
-    fn scan(&self, scan: &Scan) -> Estimate {
-        let table = self.table(&scan.table);
-        let rows = table.as_ref().map_or(UNKNOWN_ROWS, |t| t.rows as f64);
-        let mut columns = HashMap::new();
-        for column in scan.columns.iter().chain(&scan.filter_columns) {
-            let known = table.as_ref().and_then(|t| t.columns.get(column.ordinal as usize));
-            let ty = column.field.ty;
-            let ends = known.and_then(|c| c.min.as_ref().zip(c.max.as_ref()));
-            let texts = ends.and_then(|(min, max)| Some(TextScale::between(bytes(min)?, bytes(max)?)));
-            let min = known.and_then(|c| c.min.as_ref()).and_then(|v| place(v, ty, texts.as_ref()));
-            let max = known.and_then(|c| c.max.as_ref()).and_then(|v| place(v, ty, texts.as_ref()));
-            let unknown = known.is_some_and(|c| c.distinct.is_none() && ends.is_none());
-            let span = match (min, max, ty) {
-                (Some(_), Some(_), DataType::Float32 | DataType::Float64 | DataType::Utf8 | DataType::Binary) => rows,
-                (Some(min), Some(max), DataType::Decimal { scale, .. }) => (max - min) * 10f64.powi(i32::from(scale)) + 1.0,
-                (Some(min), Some(max), _) => max - min + 1.0,
-                _ if known.is_some() => rows,
-                _ => rows / 10.0,
-            };
-            let distinct = known.and_then(|c| c.distinct).unwrap_or(span).min(span.max(1.0)).clamp(1.0, rows.max(1.0));
-            let share = |count: fn(&ColumnStatistics) -> u64| known.map_or(0.0, |c| count(c) as f64 / rows.max(1.0));
-            let (nulls, frequent) = (share(|c| c.nulls), (share(|c| c.most_frequent), share(|c| c.tenth_frequent)));
-            // The strings of two columns have no scale in common.
-            let density = min.zip(max).filter(|_| texts.is_none()).map(|(min, max)| distinct / (max - min + 1.0));
-            let empty = known.and_then(|known| texts::empty_share(known, distinct / rows.max(1.0)));
-            let all = ColumnEstimate::of(distinct);
-            columns.insert(column.field.id, ColumnEstimate { density, min, max, texts, nulls, empty, frequent, unknown, ..all });
-        }
-        let mut out = Estimate { rows, unfiltered: rows, columns };
-        self.filter_scan(scan, &mut out);
-        let origin = scan.columns.first().map(|first| Origin { scan: first.field.id, rows: out.rows });
-        out.columns.values_mut().for_each(|column| column.origin = origin);
-        out
-    }
-
-    /// Reduces the estimate of a whole table by the filters of its scan.
-    fn filter_scan(&self, scan: &Scan, out: &mut Estimate) {
-        let Some(sampled) = self.sampled(scan, out) else { return selectivity::apply(&scan.filters, out) };
-        selectivity::apply_corrected(&sampled.evaluated, out, &|guess| sampled.share(guess));
-        for (id, common) in &sampled.common {
-            out.columns.entry(*id).and_modify(|column| column.common = Some(Rc::new(common.clone())));
-        }
-        let others = scan.filters.iter().filter(|filter| !sampled.evaluated.contains(filter));
-        selectivity::apply(&Vec::from_iter(others.cloned()), out);
     }
 }
 

@@ -6,7 +6,7 @@ use super::estimate::Estimator;
 use super::predicates::{
     can_inline, conjunction, constant, factor, fold, implied_lists, is_volatile, split_conjuncts, substitute,
 };
-use super::{outer_join_simplification, region};
+use super::{asof_join, outer_join_simplification, region};
 use crate::barrier::may_fail_by_row;
 use crate::keys::{represents, tells_variants_apart};
 use crate::{Aggregate, BinaryOp, ColumnId, DataType, Expr, Field, Generate, JoinKind, Node, Plan, Window};
@@ -56,6 +56,7 @@ impl Rewriter<'_> {
                     _ => region::rewrite(self, again(Node::Join(join)), predicates, groups),
                 }
             }
+            Node::AsofJoin(join) => asof_join::rewrite(self, join, predicates),
             Node::Aggregate(aggregate) => {
                 let (aggregate, above) = self.aggregate(*aggregate, predicates);
                 filtered(again(Node::Aggregate(Box::new(aggregate))), above)

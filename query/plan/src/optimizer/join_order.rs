@@ -18,7 +18,8 @@ use std::rc::Rc;
 use hashbrown::HashMap;
 
 use self::links::Links;
-use super::estimate::{Estimate, JoinShape, equalities, joined};
+use super::estimate::corrections::Corrections;
+use super::estimate::{Estimate, Estimator, JoinShape, equalities, joined};
 use super::filter_pushdown::filtered;
 use super::predicates::{binary, conjunction};
 use super::region::{Dependent, Region, Set, bit};
@@ -53,6 +54,7 @@ struct Entry {
 struct Search<'a> {
     region: &'a Region,
     leaves: f64,
+    corrections: &'a Corrections,
     /// By which the joined rows are grouped.
     groups: &'a [(ColumnId, DataType)],
     /// The items whose rows are apart.
@@ -62,8 +64,8 @@ struct Search<'a> {
     entries: HashMap<Set, Entry>,
 }
 
-/// The region as a plan, of tables on so many leaves. Its rows will be grouped by `groups`.
-pub fn run(mut region: Region, leaves: usize, groups: &[(ColumnId, DataType)]) -> Plan {
+/// The region as a plan. Its rows will be grouped by `groups`.
+pub fn run(mut region: Region, estimator: &Estimator<'_>, groups: &[(ColumnId, DataType)]) -> Plan {
     let count = region.items.len();
     if count == 0 {
         return Plan::empty();
@@ -71,7 +73,8 @@ pub fn run(mut region: Region, leaves: usize, groups: &[(ColumnId, DataType)]) -
     let all: Set = (0..count).map(bit).sum();
     let entries = {
         let classes = classes(&region, groups);
-        let mut search = Search { region: &region, leaves: leaves as f64, groups, apart: 0, classes, entries: HashMap::new() };
+        let (leaves, corrections) = (estimator.leaves as f64, &estimator.corrections);
+        let mut search = Search { region: &region, leaves, corrections, groups, apart: 0, classes, entries: HashMap::new() };
         search.singles();
         if count <= EXHAUSTIVE {
             search.exhaustive(all);
@@ -263,6 +266,7 @@ impl Search<'_> {
             let share = condition.selectivity.unwrap_or_else(|| selectivity::of(&condition.expr, &out));
             out.reduce(share);
         }
+        self.corrections.apply_to(region.sources(set), &[region.sources(left), region.sources(right)], &mut out);
         out
     }
 
@@ -361,7 +365,7 @@ impl Search<'_> {
 }
 
 /// The work of a hash join.
-fn work(probe: f64, build: f64, out: f64) -> f64 {
+pub(super) fn work(probe: f64, build: f64, out: f64) -> f64 {
     let factor = if build > COSTS.min_uncached_table { COSTS.build_uncached_row } else { COSTS.build_row };
     probe + factor * build + COSTS.output_row * out
 }

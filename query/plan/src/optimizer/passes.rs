@@ -8,7 +8,7 @@ use super::{
     cte_filter_pushdown, deferred_group_keys, distinct_aggregate_rewrite, eager_aggregation, empty_result, filter_pushdown,
     group_key_elimination, heavy_hitters, join_elimination, late_materialization, limit_pushdown, materialized_views,
     mode_rewrite, null_safe_join_keys, path_pushdown, projection_elimination, runtime_filters, semi_join_deduplication,
-    sum_rewrite, union_pushdown, window_to_join, window_top_n,
+    semi_join_reduction, sum_rewrite, union_pushdown, window_to_join, window_top_n,
 };
 use crate::distribute::Net;
 use crate::{Query, SubplanKind};
@@ -114,6 +114,9 @@ pub const PASSES: &[Pass] = &[
     required("column_pruning", "Removes unused columns", |query, _| column_pruning::run(query)),
     required("cardinality_estimation", "Records the estimated row count of each operator", |query, cx| {
         cx.estimator.annotate(query);
+    }),
+    optional("semi_join_reduction", "Filters the inputs of expanding and ASOF joins by the keys of other inputs", |query, cx| {
+        semi_join_reduction::run(query, &mut cx.estimator);
     }),
     optional("heavy_hitters", "Finds the largest groups with a count-min sketch", |query, cx| {
         heavy_hitters::run(query, &cx.estimator, cx.net);

@@ -70,6 +70,7 @@ fn push(plan: &mut Plan, expr: &Expr, path: &Path<'_>, next: &mut ColumnId) -> O
         }
         Node::Filter { .. }
         | Node::Join(_)
+        | Node::AsofJoin(_)
         | Node::Sort { .. }
         | Node::Limit { .. }
         | Node::Repeat { .. }

@@ -8,11 +8,13 @@
 use hashbrown::HashMap;
 
 use super::estimate::Estimate;
+use super::estimate::corrections::Sources;
 use super::fallible::is_total;
 use super::filter_pushdown::{Rewriter, filtered};
 use super::index_joins::Lookups;
 use super::predicates::{binary, factor, implied, is_volatile, split_conjuncts};
 use super::single_row::is_single_row;
+use super::transitive_filters::{inherit_constants, spread_constants, spread_over_collation_keys, tested};
 use super::{join_order, outer_join_simplification};
 use crate::barrier::may_fail_by_row;
 use crate::{BinaryOp, ColumnId, DataType, Expr, Join, JoinKind, Node, Plan};
@@ -33,6 +35,8 @@ pub struct Item {
     pub is_single_row: bool,
     /// The indexes that join keys can use.
     pub lookups: Lookups,
+    /// What identifies it in corrections of estimates.
+    pub sources: Sources,
     /// How it is joined, if not by inner join.
     pub dependent: Option<Dependent>,
     /// The items that must be there before.
@@ -122,10 +126,11 @@ pub fn rewrite(rewriter: &Rewriter<'_>, plan: Plan, predicates: Vec<Expr>, group
         let needs = dependent.as_ref().map_or(0, |d| needs(d, at, &owners));
         let is_single_row = estimate.rows <= 1.0 && is_single_row(&plan, rewriter.estimator);
         let lookups = Lookups::of(&plan, &estimate, rewriter.estimator);
-        region.items.push(Item { plan, estimate, is_single_row, lookups, dependent, needs });
+        let sources = rewriter.estimator.corrections.sources(&plan);
+        region.items.push(Item { plan, estimate, is_single_row, lookups, sources, dependent, needs });
     }
     close_needs(&mut region);
-    filtered(outer_join_simplification::with_nulls(join_order::run(region, rewriter.estimator.leaves, groups), missing), above)
+    filtered(outer_join_simplification::with_nulls(join_order::run(region, rewriter.estimator, groups), missing), above)
 }
 
 /// Puts the values of items that are one row of constants, as in `WITH p AS (SELECT DATE '2024-01-01' AS since)`, into the conjuncts that
@@ -281,98 +286,6 @@ fn equal_within_items(region: &mut Region, inner: Set, pushed: &mut [Vec<Expr>])
     }
 }
 
-/// A comparison of a column with a constant holds for every column of its class.
-fn spread_constants(region: &Region, inner: Set, pushed: &mut [Vec<Expr>]) {
-    for class in &region.classes {
-        let mut found: Vec<(ColumnId, Expr)> = Vec::new();
-        for (id, _, item) in class.iter().filter(|(.., item)| bit(*item) & inner != 0) {
-            found.extend(
-                pushed[*item].iter().filter(|p| tested(p).and_then(Expr::as_column) == Some(*id)).map(|p| (*id, p.clone())),
-            );
-        }
-        for (from, predicate) in found {
-            for (to, ty, item) in class.iter().filter(|(to, _, item)| *to != from && bit(*item) & inner != 0) {
-                let mut copy = predicate.clone();
-                let map = [(from, Expr::Column(*to, *ty))].into_iter().collect();
-                super::predicates::substitute(&mut copy, &map);
-                if !pushed[*item].contains(&copy) {
-                    pushed[*item].push(copy);
-                }
-            }
-        }
-    }
-}
-
-/// The same for equal collation keys, which form no class.
-fn spread_over_collation_keys(region: &Region, inner: Set, pushed: &mut [Vec<Expr>]) {
-    let mut links = vec![];
-    for condition in region.conditions.iter().filter(|condition| condition.reads & !inner == 0) {
-        if let (Some((a, b)), Expr::Binary { left, right, .. }) = (condition.sides, &condition.expr)
-            && is_key(left)
-            && is_key(right)
-        {
-            let (left, right) = ((&**left, a.trailing_zeros() as usize), (&**right, b.trailing_zeros() as usize));
-            links.extend([(left, right), (right, left)]);
-        }
-    }
-    let mut changed = true;
-    while std::mem::take(&mut changed) {
-        for &((from, source), (to, target)) in &links {
-            for test in transferred(&pushed[source], from, to) {
-                if !pushed[target].contains(&test) {
-                    pushed[target].push(test);
-                    changed = true;
-                }
-            }
-        }
-    }
-}
-
-/// The comparisons of one key with constants, for another key.
-fn transferred(tests: &[Expr], from: &Expr, to: &Expr) -> Vec<Expr> {
-    let mut copies: Vec<Expr> = tests.iter().filter(|test| tested(test) == Some(from)).cloned().collect();
-    for copy in &mut copies {
-        if let Expr::Binary { left: key, .. } | Expr::InList { input: key, .. } = copy {
-            **key = to.clone();
-        }
-    }
-    copies
-}
-
-/// Whether a value is a column or its collation key.
-fn is_key(value: &Expr) -> bool {
-    value.as_collation_key().map_or(value, |(text, _)| text).as_column().is_some()
-}
-
-/// The rows of a dependent that have a match pass the comparisons with constants that the other side's keys have passed.
-fn inherit_constants(dependent: &Dependent, tests: &mut Vec<Expr>, pushed: &mut Vec<Expr>) {
-    // NULLs count there, which no comparison keeps.
-    if dependent.null_equals_null || matches!(dependent.kind, JoinKind::LeftMark(_)) {
-        return;
-    }
-    for (left, right) in dependent.on.iter().filter(|(left, right)| left.data_type() == right.data_type() && is_key(right)) {
-        for test in transferred(tests, left, right) {
-            if !pushed.contains(&test) {
-                pushed.push(test.clone());
-                tests.push(test);
-            }
-        }
-    }
-}
-
-/// The key that a predicate compares with constants, if that is what it does.
-fn tested(predicate: &Expr) -> Option<&Expr> {
-    let constant = |e: &Expr| matches!(e, Expr::Literal(_) | Expr::Parameter(..));
-    match predicate {
-        Expr::Binary { op, left, right, .. } => {
-            let compares = matches!(op, BinaryOp::Eq | BinaryOp::Lt | BinaryOp::LtEq | BinaryOp::Gt | BinaryOp::GtEq);
-            (is_key(left) && compares && constant(right)).then_some(&**left)
-        }
-        Expr::InList { input, list, negated: false } => (is_key(input) && list.iter().all(constant)).then_some(&**input),
-        _ => None,
-    }
-}
-
 /// Conjuncts of a dependent's condition that read the item alone go into it; equalities among the rest become keys.
 fn claim(dependent: &mut Dependent, at: usize, owners: &HashMap<ColumnId, usize>, pushed: &mut Vec<Expr>) {
     let Some(residual) = dependent.residual.take() else { return };
@@ -484,6 +397,11 @@ impl Region {
         let columns = expr.columns();
         let first = columns.first().and_then(of);
         first.filter(|_| columns.iter().all(|id| of(id) == first))
+    }
+
+    /// The sources of the items of a set.
+    pub fn sources(&self, set: Set) -> Sources {
+        self.items.iter().enumerate().filter(|(at, _)| set & bit(*at) != 0).fold(0, |all, (_, item)| all | item.sources)
     }
 
     /// Whether every dependent item of the set has what it needs in the set.

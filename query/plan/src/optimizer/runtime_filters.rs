@@ -29,15 +29,26 @@ pub fn drop_unused_filters(plan: &mut Plan) {
         }
     });
     plan.walk_mut(&mut |node| {
-        if let Node::Join(join) = &mut node.node {
+        if let Node::Join(join) | Node::AsofJoin(join) = &mut node.node {
             join.publishes.retain(|(id, _)| used.contains(id));
         }
     });
 }
 
+/// The filters that the scans of a plan use, and that joins outside of it publish.
+pub(crate) fn awaited(plan: &Plan) -> impl Iterator<Item = FilterId> {
+    let (mut used, mut published) = (vec![], vec![]);
+    plan.walk(&mut |node| match &node.node {
+        Node::Scan(scan) => used.extend(scan.runtime_filters.iter().map(|(id, _)| *id)),
+        Node::Join(join) | Node::AsofJoin(join) => published.extend(join.publishes.iter().map(|(id, _)| *id)),
+        _ => {}
+    });
+    used.into_iter().filter(move |id| !published.contains(id))
+}
+
 pub(super) fn remove_all(plan: &mut Plan) {
     plan.walk_mut(&mut |node| match &mut node.node {
-        Node::Join(join) => join.publishes.clear(),
+        Node::Join(join) | Node::AsofJoin(join) => join.publishes.clear(),
         Node::Scan(scan) => scan.runtime_filters.clear(),
         _ => {}
     });
@@ -47,7 +58,7 @@ pub(super) fn remove_all(plan: &mut Plan) {
 pub(crate) fn remove_collated(plan: &mut Plan) {
     let mut removed = vec![];
     plan.walk(&mut |node| {
-        if let Node::Join(join) = &node.node {
+        if let Node::Join(join) | Node::AsofJoin(join) = &node.node {
             removed.extend(collated(join));
         }
     });
@@ -62,7 +73,7 @@ pub(crate) fn collated(join: &Join) -> impl Iterator<Item = FilterId> {
 /// Removes filters from the joins and scans of a plan.
 pub(crate) fn remove(plan: &mut Plan, filters: &[FilterId]) {
     plan.walk_mut(&mut |node| match &mut node.node {
-        Node::Join(join) => join.publishes.retain(|(id, _)| !filters.contains(id)),
+        Node::Join(join) | Node::AsofJoin(join) => join.publishes.retain(|(id, _)| !filters.contains(id)),
         Node::Scan(scan) => scan.runtime_filters.retain(|(id, _)| !filters.contains(id)),
         _ => {}
     });
@@ -74,14 +85,14 @@ pub fn within_fragments(query: &mut Query) {
     let mut next = 0;
     for plan in query.plans() {
         plan.walk(&mut |node| match &node.node {
-            Node::Join(join) => join.publishes.iter().for_each(|(id, _)| next = next.max(id.0 + 1)),
+            Node::Join(join) | Node::AsofJoin(join) => join.publishes.iter().for_each(|(id, _)| next = next.max(id.0 + 1)),
             Node::Scan(scan) => scan.runtime_filters.iter().for_each(|(id, _)| next = next.max(id.0 + 1)),
             _ => {}
         });
     }
     for plan in query.plans_mut() {
         plan.walk_mut(&mut |node| {
-            if let Node::Join(join) = &mut node.node {
+            if let Node::Join(join) | Node::AsofJoin(join) = &mut node.node {
                 publish_others(join, &mut next);
             }
         });
@@ -112,7 +123,7 @@ type Held = Vec<(Pushed, ColumnId)>;
 fn assign(plan: &mut Plan, estimator: &Estimator<'_>, next: &mut u32) -> Held {
     let mut held: Vec<Held> = plan.inputs_mut().into_iter().map(|input| assign(input, estimator, next)).collect();
     match &mut plan.node {
-        Node::Join(join) => {
+        Node::Join(join) | Node::AsofJoin(join) => {
             let right = held.pop().unwrap_or_default();
             let left = held.pop().unwrap_or_default();
             at_join(join, left, right, estimator, next)
@@ -144,7 +155,7 @@ pub(super) fn droppable(kind: &JoinKind, side: Side) -> bool {
 }
 
 /// Whether `side`'s rows, in part, are the output (with their own columns never padded).
-fn passes(kind: &JoinKind, side: Side) -> bool {
+pub(super) fn passes(kind: &JoinKind, side: Side) -> bool {
     match kind {
         JoinKind::Inner => true,
         JoinKind::Left | JoinKind::LeftSemi | JoinKind::LeftAnti | JoinKind::LeftMark(_) => side == Side::Left,
@@ -315,6 +326,11 @@ fn push(plan: &mut Plan, filter: Pushed, column: ColumnId) -> bool {
             any
         }
         Node::Join(join) => push_join(join, filter, column),
+        // Without some rows of a key, others would be the nearest.
+        Node::AsofJoin(join) => {
+            let is_left = join.left.fields().iter().any(|field| field.id == column);
+            (is_left || !equals(join, Side::Right, filter, column).is_empty()) && push_join(join, filter, column)
+        }
         _ => false,
     }
 }

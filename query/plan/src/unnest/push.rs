@@ -8,7 +8,9 @@ use super::domain::{Outside, Round};
 use super::pull::{has, reads_below};
 use super::{Result, StandIns, Unnester, column, is_not_distinct, join_of, refused, with};
 use crate::barrier::{self, may_fail_by_row};
+use crate::construct::is_not_null;
 use crate::functions::Function;
+use crate::optimizer::filter_pushdown;
 use crate::optimizer::predicates::{binary, conjunction, is_volatile, split_conjuncts};
 use crate::optimizer::region::turned;
 use crate::{
@@ -50,6 +52,7 @@ impl Unnester<'_> {
                 Ok((Plan::new(Node::Project { input: Box::new(input), exprs }), stand_ins))
             }
             Node::Join(join) => self.push_join(*join, outside, equal),
+            Node::AsofJoin(join) => self.push_asof_join(join, outside),
             Node::Aggregate(aggregate) => self.push_aggregate(*aggregate, outside, equal),
             // Nothing counts off the rows.
             Node::Sort { input, fetch: None, skip: 0, .. } => self.push(*input, outside, equal),
@@ -214,6 +217,21 @@ impl Unnester<'_> {
             return Ok((plan, a));
         }
         Ok(self.either(plan, outside, &a, &b))
+    }
+
+    /// The outer columns become keys, so that each binding has its own nearest rows. The condition never reads them.
+    fn push_asof_join(&mut self, mut join: Box<Join>, outside: &mut Outside) -> Result<(Plan, StandIns)> {
+        let (left, a) = self.push(join.left.take(), outside, &[])?;
+        join.left = left;
+        if needs(&join.right, outside) {
+            let (right, b) = self.push(join.right.take(), outside, &[])?;
+            // The outer columns may be NULL, while the other keys must not.
+            let keys = join.on.iter().filter(|_| !join.null_equals_null).map(|(_, key)| is_not_null(key.clone()));
+            join.right = filter_pushdown::filtered(present(right, &b), keys.collect());
+            join.on.extend(outside.columns.iter().map(|outer| (column(&a.columns[&outer.id]), column(&b.columns[&outer.id]))));
+            join.null_equals_null = true;
+        }
+        Ok((Plan::new(Node::AsofJoin(join)), a))
     }
 
     /// Above a full join, either side may carry the outer columns.

@@ -19,6 +19,7 @@ pub(super) fn place(plan: &Plan) -> String {
         Node::Filter { .. } => "filter",
         Node::Project { .. } => "project",
         Node::Join(_) => "join",
+        Node::AsofJoin(_) => "ASOF join",
         Node::Aggregate(_) => "aggregate",
         Node::Sort { .. } => "sort",
         Node::Limit { .. } => "limit",
@@ -78,6 +79,11 @@ fn one(plan: &Plan, mut inputs: Vec<Columns>, context: &mut Context) -> Check<Co
         Node::SubplanScan(node) => subplan_scan(node, context),
         Node::Join(node) => {
             let (right, left) = (inputs.pop().unwrap_or_default(), inputs.pop().unwrap_or_default());
+            join(node, left, right, context)
+        }
+        Node::AsofJoin(node) => {
+            let (right, left) = (inputs.pop().unwrap_or_default(), inputs.pop().unwrap_or_default());
+            asof_order(node, &left, &right, context)?;
             join(node, left, right, context)
         }
         Node::Union { inputs: nodes, fields } => one_behind_the_other(nodes.iter().map(|(_, ids)| ids).zip(&inputs), fields),
@@ -216,6 +222,16 @@ fn subplan_scan(scan: &SubplanScan, context: &Context) -> Check<Columns> {
     let source = context.shared.get(&scan.subplan).ok_or_else(|| format!("no subplan {} ran before", scan.subplan))?;
     scan.columns.iter().try_for_each(|(id, field)| same_type(find(source, *id)?, field))?;
     columns(scan.columns.iter().map(|(_, field)| field))
+}
+
+fn asof_order(join: &Join, left: &Columns, right: &Columns, context: &Context) -> Check<()> {
+    if !matches!(join.kind, JoinKind::Inner | JoinKind::Left) || join.build != crate::Side::Right {
+        return Err("an ASOF join must be an inner or left join that builds its right side".into());
+    }
+    let (a, _, b) = join.asof_order().ok_or("the residual of an ASOF join must be one comparison with <, <=, > or >=")?;
+    let a = check_expression(a, Scope { context, inputs: &[left] })?;
+    let b = check_expression(b, Scope { context, inputs: &[right] })?;
+    if a == b { Ok(()) } else { Err(format!("the ASOF join compares {a:?} with {b:?}")) }
 }
 
 fn join(join: &Join, mut left: Columns, right: Columns, context: &Context) -> Check<Columns> {

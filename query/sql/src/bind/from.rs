@@ -123,7 +123,7 @@ impl Queries<'_, '_> {
         let (mut generate, columns) = generated.map_err(|error| super::placed(error, place))?;
         let own: Vec<_> = left.plan.fields().iter().map(|field| field.id).collect();
         let reads = generate.args.iter().flat_map(stoa_plan::Expr::columns).any(|id| own.contains(&id));
-        if !reads || (how.kind != JoinKind::Inner && !(how.kind == JoinKind::Left && how.is_unconditional())) {
+        if !reads || how.is_asof() || (how.kind != JoinKind::Inner && !(how.kind == JoinKind::Left && how.is_unconditional())) {
             let right = Source { plan: Plan::new(Node::Generate(Box::new(generate))), columns };
             return self.join(left, right, how);
         }

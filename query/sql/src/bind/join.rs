@@ -71,6 +71,10 @@ impl<'j> Joined<'j> {
         Ok(Joined { kind, constraint, nearest })
     }
 
+    pub(super) fn is_asof(&self) -> bool {
+        self.nearest.is_some()
+    }
+
     /// Whether every pair matches.
     pub(super) fn is_unconditional(&self) -> bool {
         match self.constraint {
@@ -137,9 +141,11 @@ impl Queries<'_, '_> {
             }
             conjuncts(further, &mut parts);
         }
-        let columns = visible_after(&how.kind, left.columns, right.columns, names, common);
-        let (left, right) = (left.plan, right.plan);
-        self.plans().nearest(left, right, &how.kind, parts, columns)
+        if how.kind == JoinKind::Left {
+            self.columns.pad(&right.plan.fields());
+        }
+        let plan = self.plans().nearest(left.plan, right.plan, &how.kind, parts)?;
+        Ok(Source { plan, columns: visible_after(&how.kind, left.columns, right.columns, names, common) })
     }
 
     /// The condition of an inner join above rows that are joined already.

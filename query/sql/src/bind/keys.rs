@@ -133,7 +133,7 @@ fn lower_node(plan: &mut Plan, first_new: ColumnId, next: &mut ColumnId) {
             lower_order(&mut window.order_by);
             window.calls.iter_mut().for_each(|(_, call)| lower_window_call(call));
         }
-        Node::Join(join) => {
+        Node::Join(join) | Node::AsofJoin(join) => {
             join.on.iter_mut().flat_map(|(left, right)| [left, right]).for_each(|key| replace(key, Purpose::Equality));
         }
         _ => {}

@@ -67,13 +67,12 @@ impl Plans<'_, '_> {
             }
             return;
         }
-        // A lateral function and a side of an ASOF join have no plan of their own.
+        // A lateral function has no plan of its own.
         let tested = match &mut plan.node {
             _ if !is_joined => vec![],
             Node::Generate(generate) => {
                 vec![column(generate.ordinality.get_or_insert_with(|| self.columns.field("ordinality", DataType::Int64, true)))]
             }
-            Node::Window(_) => marker.values,
             _ => vec![],
         };
         let tests = tested.into_iter().map(|value| Expr::Unary { op: UnaryOp::IsNotNull, input: Box::new(value) });

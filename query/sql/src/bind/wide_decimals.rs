@@ -120,7 +120,7 @@ impl Decimals<'_> {
                     }
                 }
             }
-            Node::Join(join) => {
+            Node::Join(join) | Node::AsofJoin(join) => {
                 for pair in &mut join.on {
                     if self.has_all([&pair.0, &pair.1]) {
                         *pair = (key(&pair.0), key(&pair.1));

@@ -133,7 +133,7 @@ pub fn expressions(node: &Node) -> Vec<&Expr> {
         Node::Values(values) => values.rows.iter().flatten().collect(),
         Node::Filter { predicate: e, .. } | Node::Repeat { times: e, .. } => vec![e],
         Node::Project { exprs, .. } => exprs.iter().map(|(_, e)| e).collect(),
-        Node::Join(join) => join.on.iter().flat_map(|(a, b)| [a, b]).chain(&join.residual).collect(),
+        Node::Join(join) | Node::AsofJoin(join) => join.on.iter().flat_map(|(a, b)| [a, b]).chain(&join.residual).collect(),
         Node::Aggregate(aggregate) => {
             let calls = aggregate.calls.iter().flat_map(|(_, c)| c.args.iter().chain(&c.filter));
             aggregate.keys.iter().map(|(_, e)| e).chain(calls).collect()

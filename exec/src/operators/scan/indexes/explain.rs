@@ -28,7 +28,7 @@ pub fn explain_access_paths(query: &Query, table: &dyn Fn(&str) -> Option<Arc<Ta
     let (mut first_rows, mut listed, mut found) = (vec![], vec![], HashMap::new());
     for part in query.plans() {
         part.walk(&mut |plan| match &plan.node {
-            Node::Join(join) if join.side(join.build).rows <= MOST_LISTED as f64 => {
+            Node::Join(join) | Node::AsofJoin(join) if join.side(join.build).rows <= MOST_LISTED as f64 => {
                 listed.extend(join.publishes.iter().map(|(id, _)| *id));
             }
             _ => first_rows.extend(FirstRows::of(plan)),

@@ -6,6 +6,7 @@ use super::MYSQL_VERSION;
 
 /// Name, value of a new session, form and effect; in the order of their names.
 pub(super) static VARIABLES: &[(&str, &str, Form, Effect)] = &[
+    ("adaptive_joins", "ON", Switch, Works),
     ("aggregator_id", "1", Number, Fixed),
     ("auto_increment_increment", "1", Number, Works),
     ("auto_increment_offset", "1", Number, Works),
@@ -32,6 +33,7 @@ pub(super) static VARIABLES: &[(&str, &str, Form, Effect)] = &[
     ("connect_timeout", "10", Number, Fixed),
     ("datadir", "", Text, Fixed),
     ("ddl_wait_timeout", "3000", Milliseconds, Works),
+    ("debug_force_adaptive_joins", "OFF", Switch, Works),
     ("debug_force_optimizers", "OFF", Switch, Works),
     ("default_authentication_plugin", "caching_sha2_password", Text, Fixed),
     ("default_collation_for_utf8mb4", "utf8mb4_general_ci", Text, Ignored),

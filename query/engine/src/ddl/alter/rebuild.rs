@@ -97,7 +97,7 @@ impl<'a> Rebuild<'a> {
         let on_leaves = on_leaves.and_then(|column| Some((with_column(&pending, column.clone())?, rows.clone())));
         let not_null: Vec<usize> = draft.new_not_null().filter(|ordinal| pending.computed(*ordinal).is_none()).collect();
         not_null.iter().for_each(|ordinal| pending.columns[*ordinal].nullable = true);
-        let plan = compile_insert(writes.queries(), Arc::new(pending), rows, &[])?;
+        let plan = compile_insert(writes.queries(), Arc::new(pending), (rows, None), &[])?;
         let copies = extra.map(|_| Copies::plan(writes, &staged)).transpose()?;
         Ok(Rebuild { draft, staged, plan, not_null, copies, on_leaves })
     }

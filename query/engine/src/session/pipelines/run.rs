@@ -42,7 +42,15 @@ impl Writes {
         let query = self.queries().physical(key_scan(def, key, ordinals))?;
         match transaction {
             Some(transaction) => streamed::each(
-                |sink| streamed::input(self, transaction, (&PreparedQuery::borrowed(&query), &[]), cancel, sink),
+                |sink| {
+                    streamed::input(
+                        self,
+                        transaction,
+                        (&PreparedQuery::borrowed(&query), &[]),
+                        (cancel, &self.cx().progress()),
+                        sink,
+                    )
+                },
                 take,
             )?,
             None => streamed::each(|sink| self.run_committed(&query, cancel, sink), take)?,

@@ -20,7 +20,7 @@ use stoa_exec::write::id_columns;
 use stoa_exec::write::internal::{ProgramOptions, RowMap, WriteProgram, input_shape};
 use stoa_exec::{CancelToken, QueryContext};
 use stoa_plan::functions::{Function, JsonFunction, MySqlFunction};
-use stoa_plan::write::internal::split_casts;
+use stoa_plan::write::internal::{Casts, split_casts};
 use stoa_plan::write::{Write, WriteKind, WriteStep, is_point_write, ordered_by_address};
 use stoa_plan::{ColumnId, Expr, Node, Plan, Query};
 use stoa_sql::internal::{BoundMerge, LiteralRows, StepKind, bind_merge_steps};
@@ -28,6 +28,7 @@ use stoa_sql::{Catalog, Delete, Insert, Merge, OnDuplicate, Statement, Update};
 
 use self::steps::{Clause, update_kind};
 use super::numbers;
+use crate::plan_cache::Adaptable;
 use crate::statements::Queries;
 use crate::write_plan::{Placement, Returning, Source, Verb, WritePlan};
 use crate::{Error, Result};
@@ -68,9 +69,14 @@ pub(crate) fn compile_delete(queries: &Queries, def: Arc<TableDef>, addresses: Q
 }
 
 /// Inserts the rows of a distributed query that has all columns of the table. It supplies those that are `named`, or else all.
-pub(crate) fn compile_insert(queries: &Queries, def: Arc<TableDef>, rows: Query, named: &[String]) -> Result<WritePlan> {
+pub(crate) fn compile_insert(
+    queries: &Queries,
+    def: Arc<TableDef>,
+    (rows, adaptable): (Query, Option<Adaptable>),
+    named: &[String],
+) -> Result<WritePlan> {
     let draft = Draft::new(Verb::Insert(OnDuplicate::Refuse), vec![Clause { kind: WriteKind::Insert, columns: named }]);
-    Ok(Compiler::new(queries, def).with_query(draft, rows, None)?.plan)
+    Ok(Compiler::new(queries, def).with_query(Draft { adaptable, ..draft }, rows, None)?.plan)
 }
 
 struct Compiler<'a> {
@@ -88,11 +94,21 @@ struct Draft<'a> {
     options: ProgramOptions,
     valid_json: Vec<usize>,
     returning: Option<Returning>,
+    /// Of the source of an INSERT.
+    adaptable: Option<Adaptable>,
 }
 
 impl<'a> Draft<'a> {
     fn new(verb: Verb, clauses: Vec<Clause<'a>>) -> Draft<'a> {
-        Draft { verb, clauses, set_list: None, options: ProgramOptions::default(), valid_json: vec![], returning: None }
+        Draft {
+            verb,
+            clauses,
+            set_list: None,
+            options: ProgramOptions::default(),
+            valid_json: vec![],
+            returning: None,
+            adaptable: None,
+        }
     }
 }
 
@@ -139,8 +155,9 @@ impl<'a> Compiler<'a> {
         }
         let bound = stoa_sql::bind_insert(insert, &view)?;
         let valid_json = validated_json(&bound);
-        let query = self.source(bound)?;
-        let draft = Draft { valid_json, ..self.insert_draft(insert)? };
+        let (query, adaptable) =
+            if self.optimize.is_some() { (self.source(bound)?, None) } else { self.queries.adaptable(bound, None)? };
+        let draft = Draft { valid_json, adaptable, ..self.insert_draft(insert)? };
         self.with_query(draft, query, None)
     }
 
@@ -251,7 +268,12 @@ impl<'a> Compiler<'a> {
         let placement = placement::choose(self.queries, &self.def, &draft, steps, &query);
         let mut query = own.unwrap_or(query);
         if draft.clauses.iter().any(|clause| clause.kind != WriteKind::Delete) {
-            draft.options.casts = split_casts(&mut query, input_shape(&self.def, &draft.options.changed).columns.len());
+            let columns = input_shape(&self.def, &draft.options.changed).columns.len();
+            draft.options.casts = split_casts(&mut query, columns);
+            if let Some(adaptable) = &mut draft.adaptable {
+                let first = by_position(draft.options.casts.clone());
+                adaptable.adjust = Some(Box::new(move |query| by_position(split_casts(query, columns)) == first));
+            }
         }
         if let [Clause { kind: WriteKind::Update { joined: false, .. }, columns }] = draft.clauses[..]
             && draft.verb == Verb::Update
@@ -270,17 +292,30 @@ impl<'a> Compiler<'a> {
     fn finish(self, draft: Draft<'_>, steps: &[WriteStep], source: Source, placement: Placement) -> Result<Compiled> {
         let small = placement::small_plan(self.queries.store(), &self.def, &draft, steps, &source);
         let keeps_entries = placement::keeps_entries(&self.def, &draft);
-        let Draft { verb, set_list, mut options, mut valid_json, returning, .. } = draft;
+        let Draft { verb, set_list, mut options, mut valid_json, returning, adaptable, .. } = draft;
         options.assigned_ids.extend(set_list.into_iter().flat_map(|set_list| set_list.assigned_ids));
         // Rules may replace the values of the source.
         valid_json.retain(|ordinal| self.def.computed(*ordinal).is_none());
         let program = Arc::new(WriteProgram::compile(self.def, steps, options, &self.ctx)?);
-        let plan = WritePlan { verb, source, program, valid_json, returning, placement, small, keeps_entries };
+        let adaptable = adaptable.map(Arc::new);
+        let plan = WritePlan { verb, source, adaptable, program, valid_json, returning, placement, small, keeps_entries };
         if plan.queries().into_iter().any(has_generator) {
             self.queries.mark_single_use();
         }
         Ok(Compiled { plan, rows: None })
     }
+}
+
+/// The casts of a source, over the positions of its columns instead of their IDs, which differ between plans.
+fn by_position(casts: Option<Casts>) -> Option<Vec<Expr>> {
+    let Casts { input, mut output } = casts?;
+    let mut rename = |expr: &mut Expr| {
+        if let Expr::Column(id, _) = expr {
+            *id = ColumnId(input.iter().position(|field| field.id == *id).unwrap_or(input.len()) as u32);
+        }
+    };
+    output.iter_mut().for_each(|cast| cast.walk_mut(&mut rename));
+    Some(output)
 }
 
 /// Whether a query calls `RAND(seed)`. A compiled call holds its generator, which each statement must start anew.

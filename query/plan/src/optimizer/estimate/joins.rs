@@ -106,6 +106,16 @@ pub fn joined(join: &JoinShape<'_>, left: &Estimate, right: &Estimate) -> Estima
     pairs(join, left, right)
 }
 
+/// The estimate of an ASOF join, in which a left row has at most one match.
+pub(super) fn nearest(join: &Join, mut left: Estimate, right: &Estimate) -> Estimate {
+    if join.kind == JoinKind::Inner {
+        left.reduce(matching(&join.on, &left, right).min(1.0));
+    }
+    left.absorb(right);
+    left.cap();
+    left
+}
+
 /// Rows without a match have NULLs in the columns of the other side.
 fn pad(join: &JoinShape<'_>, left: &Estimate, right: &Estimate, both: &mut Estimate) {
     let mut without = |padded: &Estimate, matched: f64| {

@@ -83,7 +83,7 @@ impl Estimator<'_> {
         for plan in query.plans() {
             plan.walk(&mut |plan| {
                 is_scan &= matches!(plan.node, Node::Scan(_) | Node::Filter { .. } | Node::Project { .. });
-                if let Node::Join(join) = &plan.node {
+                if let Node::Join(join) | Node::AsofJoin(join) = &plan.node {
                     has_join = true;
                     join.on.iter().for_each(|(left, right)| add(left, right));
                 }

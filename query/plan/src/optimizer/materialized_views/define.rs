@@ -49,6 +49,7 @@ fn unsupported(plan: &Plan) -> Option<&'static str> {
         Node::Recursive(_) => "recursive queries are not supported",
         Node::Generate(_) => "set-returning functions are not supported",
         Node::Scan(scan) if scan.is_external() || scan.is_on_leaves() => "files and system tables are not supported",
+        Node::AsofJoin(_) => "ASOF JOIN is not supported",
         Node::Join(join) if join.kind == JoinKind::Full => "FULL JOIN is not supported",
         // INTERSECT and EXCEPT are bound as semi and anti joins.
         Node::Join(join) if join.kind.searched().is_some() => "subqueries and set operations are not supported",
