@@ -2,7 +2,7 @@
 
 use super::Source;
 use crate::context::held::{Held, rows};
-use crate::operators::join::probe::Tail;
+use crate::operators::join::tail::Tail;
 use crate::{Batch, Reservation, Result};
 
 /// Batches that are there, cut into morsels.

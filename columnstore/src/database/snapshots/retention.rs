@@ -73,7 +73,7 @@ impl OldStates {
     }
 }
 
-/// Drops states on a thread, because commits and reads wait for whoever expires them.
+/// Deletes expired states in the background, so that commits and reads do not wait for the file system.
 #[derive(Default)]
 struct Deleter {
     /// `None` while no thread is at work.

@@ -26,6 +26,7 @@ mod pieces;
 pub(crate) mod probe;
 pub(crate) mod runtime_filter;
 pub(crate) mod table;
+pub(crate) mod tail;
 mod unique;
 
 use stoa_plan::{Join, JoinKind, Side};

@@ -15,15 +15,13 @@ use super::band::{Limits, Span};
 use super::index::{Cursor, Index, Pairs, Wanted, pairs_of_build_row};
 use super::keys::{EntryCodes, integers};
 use super::table::JoinTable;
+use super::tail::Tail;
 use super::{Fate, Shape};
 use crate::batch::columns::{SameCodes, filter_batch, gather};
 use crate::batch::nested;
 use crate::batch::selected::Kept;
 use crate::expression::Expression;
 use crate::{Batch, CancelToken, Error, Result};
-
-/// Build rows of a morsel of the rows that are output last.
-const TAIL_ROWS: usize = 16 * 1024;
 
 /// Where an output column comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,8 +63,8 @@ pub(crate) struct ProbePlan {
 
 /// The probe of one table.
 pub(crate) struct Probe {
-    how: Arc<ProbePlan>,
-    table: Arc<JoinTable>,
+    pub(super) how: Arc<ProbePlan>,
+    pub(super) table: Arc<JoinTable>,
     /// Whether the table's band leaves pairs for which the residual holds.
     in_band: bool,
     first_only: bool,
@@ -398,7 +396,7 @@ impl Probe {
     }
 
     /// The mark of rows: true where matched, else NULL where a NULL on either side leaves it open, else false.
-    fn mark(&self, matched: &BooleanBuffer, other_side: bool, unknown: impl Fn(usize) -> bool) -> ArrayRef {
+    pub(super) fn mark(&self, matched: &BooleanBuffer, other_side: bool, unknown: impl Fn(usize) -> bool) -> ArrayRef {
         let rows = matched.len();
         let nulls = (self.how.nullable_mark && other_side)
             .then(|| NullBuffer::new(BooleanBuffer::collect_bool(rows, |i| matched.value(i) || !unknown(i))))
@@ -407,7 +405,7 @@ impl Probe {
     }
 
     /// Output rows of one side, by their fate; columns that this side does not have are NULL.
-    fn one_sided(
+    pub(super) fn one_sided(
         &self,
         column: impl Fn(&Origin) -> Option<ArrayRef>,
         fate: Fate,
@@ -474,44 +472,4 @@ fn by_row(column: &ArrayRef, rows: &UInt32Array) -> Result<ArrayRef> {
 fn repeated(value: &ArrayRef, rows: usize) -> Result<ArrayRef> {
     let first = UInt32Array::from(vec![0; rows]);
     if value.is_null(0) { gather(value, &first) } else { by_row(value, &first) }
-}
-
-/// Build rows as a source of a pipeline.
-#[derive(Clone, Copy)]
-pub(crate) struct Tail<'a> {
-    probe: &'a Probe,
-}
-
-impl Tail<'_> {
-    /// Rows in all.
-    pub fn rows(&self) -> usize {
-        self.probe.table.rows
-    }
-
-    /// Number of morsels.
-    pub fn morsels(&self) -> usize {
-        self.rows().div_ceil(TAIL_ROWS)
-    }
-
-    /// The rows of a morsel that are output.
-    pub fn morsel(&self, index: usize) -> Result<Batch> {
-        let table = &self.probe.table;
-        let start = index * TAIL_ROWS;
-        let rows = TAIL_ROWS.min(table.rows - start);
-        let matched = table.matched.range(start, rows);
-        let fate = self.probe.how.shape.build;
-        let mark = (fate == Fate::Mark).then(|| {
-            let any_null = table.probed_null.load(Ordering::Relaxed);
-            let unknown = |i: usize| any_null || table.null_rows.as_ref().is_some_and(|n| n.value(start + i));
-            self.probe.mark(&matched, table.probed.load(Ordering::Relaxed), unknown)
-        });
-        let decoded = table.columns.iter().enumerate().map(|(i, column)| table.decode(i, column.slice(start, rows)));
-        let decoded = decoded.collect::<Result<Vec<ArrayRef>>>()?;
-        let columns = |origin: &Origin| match origin {
-            Origin::Build(i) => Some(decoded[*i].clone()),
-            Origin::Probe(_) => None,
-            Origin::Mark => mark.clone(),
-        };
-        self.probe.one_sided(columns, fate, matched, rows)
-    }
 }
