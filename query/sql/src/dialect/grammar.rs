@@ -69,6 +69,9 @@ impl StoaGrammar {
             (0..tokens).for_each(|_| parser.advance_token());
             return Some(parser.parse_subexpr(precedence).map(|right| crate::syntax::call(function, vec![expr.clone(), right])));
         }
+        if let Some(list) = list_after_subquery(parser, expr) {
+            return Some(list);
+        }
         if let Some(test) = is_json(parser, expr) {
             return Some(Ok(test));
         }
@@ -245,6 +248,31 @@ fn in_array(parser: &Parser<'_>) -> Option<usize> {
         Token::Word(word) => !matches!(word.keyword, Keyword::UNNEST | Keyword::SELECT),
         other => *other == Token::LBracket,
     })
+}
+
+/// `x [NOT] IN ((SELECT ...), ...)`. The parser would take the first item for the whole list.
+fn list_after_subquery(parser: &mut Parser<'_>, expr: &Expr) -> Option<Result<Expr, ParserError>> {
+    let tokens = operator(parser, "IN", |list| *list == Token::LParen)?;
+    let (mut depth, ahead) = (0usize, (parser.index()..).map(|at| parser.token_at(at)));
+    let mut ahead = ahead.filter(|token| !matches!(token.token, Token::Whitespace(_))).skip(tokens + 1).peekable();
+    while ahead.next_if(|token| token.token == Token::LParen).is_some() {
+        depth += 1;
+    }
+    (depth > 0 && matches!(keyword(ahead.next()), Keyword::SELECT | Keyword::WITH)).then_some(())?;
+    while depth > 0 {
+        match ahead.next()?.token {
+            Token::LParen => depth += 1,
+            Token::RParen => depth -= 1,
+            Token::EOF => return None,
+            _ => {}
+        }
+    }
+    // A word continues the query, as UNION and LIMIT do.
+    (!matches!(ahead.next()?.token, Token::RParen | Token::Word(_))).then_some(())?;
+    (0..=tokens).for_each(|_| parser.advance_token());
+    let list =
+        parser.parse_comma_separated(Parser::parse_expr).and_then(|list| parser.expect_token(&Token::RParen).map(|_| list));
+    Some(list.map(|list| Expr::InList { expr: Box::new(expr.clone()), list, negated: tokens == 2 }))
 }
 
 /// `a ** b`, `x [NOT] GLOB 'pattern'` and `x [NOT] IN array`.
