@@ -2,6 +2,7 @@
 """Finds performance cliffs: equivalent forms of a suite's queries, and outliers and skew in its data, that cost three times the original.
 
 usage: variants.py SUITE --work FOLDER [--stoa target/release/stoa] [--scale 1] [--runs 3] [--threads 2] [--reuse] [--only NAME]
+                   [--cliff 3] [--variants NAME,...]
 
 SUITE is as for shapes.py. Costs are CPU time, the best of RUNS. A form that is refused, or has other rows than the original, is not
 equivalent: it is listed, but not timed. Skew can enlarge a result, so look at the plan before blaming it. Fails if there is a cliff.
@@ -9,6 +10,7 @@ Needs Linux; pip install duckdb pyarrow sqlglot
 """
 
 import argparse
+import logging
 import pathlib
 import sys
 from collections.abc import Callable, Iterator
@@ -22,7 +24,6 @@ from sqlglot import exp
 import shapes
 from paired import SetUp
 
-CLIFF = 3
 # Shorter times are mostly noise.
 MIN_SECONDS = 0.005
 TIMEOUT = "SET statement_timeout = 20000"
@@ -94,7 +95,7 @@ def forms(text: str) -> Iterator[tuple[str, Form]]:
         rewrite(query := parsed.copy())
         if query != parsed:
             yield name, Form(query.sql("duckdb"))
-    yield "MySQL dialect", Form(parsed.sql("mysql"), f"/* dialect: mysql */ {TIMEOUT}")
+    yield "MySQL dialect", Form(f"/* dialect: mysql */ {parsed.sql('mysql')}")
     values = []
     for literal in compared_literals(parsed):
         values.append(literal.sql("duckdb"))
@@ -142,10 +143,12 @@ class Engine(SetUp):
             return str(error)
 
 
-def costs(text: str, engine: Engine, others: dict[str, Engine], runs: int) -> Iterator[tuple[str, float | str]]:
+def costs(text: str, engine: Engine, others: dict[str, Engine], args: argparse.Namespace) -> Iterator[tuple[str, float | str]]:
     expected = engine.rows(Form(text))
-    yield from ((name, engine.cost(form, runs, expected)) for name, form in forms(text))
-    yield from ((name, other.cost(Form(text), runs)) for name, other in others.items())
+    variants = [(name, engine, form) for name, form in forms(text)] + [(name, other, Form(text)) for name, other in others.items()]
+    for name, own, form in variants:
+        if not args.variants or name in args.variants.split(","):
+            yield name, own.cost(form, args.runs, expected if own is engine else None)
 
 
 def set_up(args: argparse.Namespace, tables: dict[str, pathlib.Path]) -> tuple[Engine, dict[str, Engine]]:
@@ -160,7 +163,11 @@ def main() -> None:
     parser = shapes.suite_arguments(__doc__)
     parser.add_argument("--reuse", action="store_true", help="query the directories of an earlier run")
     parser.add_argument("--only", default="", help="queries whose names contain this")
+    parser.add_argument("--cliff", type=float, default=3, help="the ratio from which a variant is reported")
+    parser.add_argument("--variants", default="", help="run only these variants")
     args = parser.parse_args()
+    # What sqlglot cannot translate shows as other rows.
+    logging.getLogger("sqlglot").setLevel(logging.ERROR)
     tables, queries = shapes.open_suite(args.suite, args.scale, args.work)
     engine, others = set_up(args, tables)
     timed = cliffs = 0
@@ -169,13 +176,13 @@ def main() -> None:
             continue
         if isinstance(original := engine.cost(Form(text), args.runs), str):
             sys.exit(f"{query}: {original}")
-        for name, cost in costs(text, engine, others, args.runs):
+        for name, cost in costs(text, engine, others, args):
             if isinstance(cost, str):
                 cliffs += "timeout" in cost or "limit" in cost
                 print(f"{query}, {name}: {cost.splitlines()[0][:150]}", flush=True)
                 continue
             timed += 1
-            if cost >= CLIFF * original:
+            if cost >= args.cliff * original:
                 cliffs += 1
                 print(f"{query}, {name}: {cost / original:.1f} times the original's {original * 1e3:.0f} ms", flush=True)
     for each in (engine, *others.values()):
