@@ -33,7 +33,7 @@ class SetUp(shapes.Stoa):
 
     def cpu_time(self, text: str) -> float:
         assert self.process
-        return cpu_time(self.process.pid, lambda: self.run(text))
+        return cpu_time([self.process.pid], lambda: self.run(text))
 
 
 def main() -> None:

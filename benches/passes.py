@@ -19,6 +19,7 @@ import subprocess
 import sys
 import threading
 import time
+from collections.abc import Iterator
 from typing import NamedTuple
 
 from shapes import OnCluster, Stoa, named_queries, open_suite
@@ -97,8 +98,8 @@ def measure(engine: Stoa, queries: dict[str, str], timings: dict[str, list[Timin
                     print(f"{query}: {name} FAILED: {error}", file=sys.stderr)
 
 
-def report(timings: dict[str, list[Timing]]) -> None:
-    print("| pass | queries timed | worst speed-up | best speed-up | with, ms | without, ms | best query |\n" + "|---" * 7 + "|")
+def report(subject: str, timings: dict[str, list[Timing]]) -> None:
+    print(f"| {subject} | queries timed | worst speed-up | best speed-up | with, ms | without, ms | best query |\n" + "|---" * 7 + "|")
     for name, found in timings.items():
         if found:
             best = max(found)
@@ -108,8 +109,8 @@ def report(timings: dict[str, list[Timing]]) -> None:
             print(f"| {name} | 0 | | | | | |")
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=(__doc__ or "").splitlines()[0])
+def arguments(usage: str | None) -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(description=(usage or "").splitlines()[0])
     parser.add_argument("suites", nargs="*", default=SUITES)
     parser.add_argument("--work", type=pathlib.Path, required=True)
     parser.add_argument("--stoa", default="target/release/stoa")
@@ -117,26 +118,37 @@ def main() -> None:
     parser.add_argument("--runs", type=int, default=3)
     parser.add_argument("--threads", type=int, default=2)
     parser.add_argument("--engines", default="stoa,cluster")
-    parser.add_argument("--passes", default="", help="measure only these passes")
-    parser.add_argument("--enough", type=float, default=math.inf, help="stop measuring a pass once it reaches this speed-up")
+    parser.add_argument("--enough", type=float, default=math.inf, help="stop measuring once this speed-up is reached")
     parser.add_argument("--timeout", type=float, default=60, help="seconds per run")
     parser.set_defaults(layout=None)
-    args = parser.parse_args()
-    timings: dict[str, list[Timing]] = {}
+    return parser
+
+
+def suites(args: argparse.Namespace) -> Iterator[tuple[str, dict[str, pathlib.Path], dict[str, str]]]:
+    """The name, the tables and the queries of each suite."""
     for suite, *files in (suite.split(":") for suite in args.suites):
         tables, queries = open_suite(suite, args.scale, args.work)
         for file in map(pathlib.Path, files):
             queries = queries | {f"{file.stem} {name}": sql for name, sql in named_queries(file).items()}
+        yield pathlib.Path(suite).name, tables, queries
+
+
+def main() -> None:
+    parser = arguments(__doc__)
+    parser.add_argument("--passes", default="", help="measure only these passes")
+    args = parser.parse_args()
+    timings: dict[str, list[Timing]] = {}
+    for suite, tables, queries in suites(args):
         for kind in args.engines.split(","):
             engine = {"stoa": Stoa, "cluster": OnCluster}[kind](args)
             for table, source in tables.items():
                 engine.load(table, source)
-            measure(engine, {f"{kind} {pathlib.Path(suite).name} {name}": sql for name, sql in queries.items()}, timings, args)
+            measure(engine, {f"{kind} {suite} {name}": sql for name, sql in queries.items()}, timings, args)
             engine.end()
             if isinstance(engine, OnCluster):
                 atexit.unregister(engine.cluster.stop)
                 engine.cluster.stop()
-    report(timings)
+    report("pass", timings)
 
 
 if __name__ == "__main__":

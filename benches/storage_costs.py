@@ -33,11 +33,11 @@ def bytes_read(process: Server, run: Callable[[], object]) -> tuple[int, object]
     return process.counter("io", "read_bytes") - before, row
 
 
-def cpu_time(pid: int, run: Callable[[], object]) -> float:
-    clock = ~pid << 3 | 2  # See clock_getcpuclockid(3).
-    began = time.clock_gettime(clock)
+def cpu_time(pids: list[int], run: Callable[[], object]) -> float:
+    clocks = [~pid << 3 | 2 for pid in pids]  # See clock_getcpuclockid(3).
+    began = sum(map(time.clock_gettime, clocks))
     run()
-    return time.clock_gettime(clock) - began
+    return sum(map(time.clock_gettime, clocks)) - began
 
 
 def compare_reads(args: argparse.Namespace, work: pathlib.Path, name: str, query: str) -> None:
@@ -53,8 +53,8 @@ def compare_reads(args: argparse.Namespace, work: pathlib.Path, name: str, query
 
 def compare_updates(args: argparse.Namespace, work: pathlib.Path) -> None:
     with cold_server(args, work / "stoa") as server, duckdb.connect(work / "duck.db", config={"threads": 1}) as duck:
-        runs = [(cpu_time(server.pid, lambda: [server.run(UPDATE), server.run("OPTIMIZE TABLE orders FLUSH")]),
-                 cpu_time(os.getpid(), lambda: duck.execute(f"{UPDATE}; CHECKPOINT"))) for _ in range(5)]
+        runs = [(cpu_time([server.pid], lambda: [server.run(UPDATE), server.run("OPTIMIZE TABLE orders FLUSH")]),
+                 cpu_time([os.getpid()], lambda: duck.execute(f"{UPDATE}; CHECKPOINT"))) for _ in range(5)]
         total = "SELECT sum(o_shippriority), max(o_comment) FROM orders"
         if server.run(total) != duck.execute(total).fetchone():
             raise SystemExit("the updated tables differ")

@@ -5,6 +5,7 @@
 
 use std::ffi::OsString;
 
+use stoa_exec::internal::{DISABLED_FAST_PATHS, FAST_PATH_LOG, parse_fast_paths};
 use stoa_kernels::Isa;
 use stoa_replication::internal::Periods;
 
@@ -77,7 +78,7 @@ pub const VARIABLES: [Variable; 37] = [
     test("STOA_HASH_ZERO", Takes::Switch, "0", "Force all hash values to collide"),
     test("STOA_SERIALIZE_STATES", Takes::Switch, "0", "Serialize and deserialize partial aggregate states"),
     test("STOA_SPILL", Takes::Switch, "0", "Force operators to spill to disk"),
-    test("STOA_NO_FAST_PATHS", Takes::Switch, "0", "Decode columns instead of operating on encoded data"),
+    test("STOA_NO_FAST_PATHS", Takes::Switch, "0", "Disable all fast paths of the executor"),
     test("STOA_ALWAYS_SHUFFLE", Takes::Switch, "0", "Force shuffles, relays and skew handling"),
     test("STOA_CHAOS_SECONDS", Takes::Number, "0", "Minimum duration of the chaos test, in seconds"),
     test("STOA_CHAOS_SEED", Takes::Number, "1", "Seed of the chaos test"),
@@ -113,6 +114,8 @@ const MORE_VARIABLES: &[Variable] = &[
         "",
         "Shorter heartbeat and lease periods in milliseconds, such as `heartbeat=100,lease=450`",
     ),
+    test(DISABLED_FAST_PATHS, Takes::Text, "", "Comma-separated names of fast paths to disable"),
+    test(FAST_PATH_LOG, Takes::Path, "", "File to which the name of a fast path is appended whenever it is taken"),
     test("STOA_REQUIRE_ALL_TESTS", Takes::One, "", "Fail a test that the machine cannot run, instead of printing `NOT TESTED`"),
 ];
 
@@ -175,6 +178,9 @@ pub fn check(get: impl Fn(&str) -> Option<OsString>) -> Result<()> {
         if name == Periods::VARIABLE {
             Periods::parse(&value).map_err(|expected| invalid(&expected))?;
         }
+        if name == DISABLED_FAST_PATHS {
+            parse_fast_paths(&value).map_err(|expected| invalid(&expected))?;
+        }
     }
     Ok(())
 }
@@ -196,6 +202,7 @@ mod tests {
             ("STOA_MERGE_REST", "-1"),
             ("STOA_FSYNC", ""),
             (Periods::VARIABLE, "lease=2000"),
+            (DISABLED_FAST_PATHS, "band_join,bandjoin"),
         ] {
             let error = with(name, value).unwrap_err().to_string();
             assert!(error.starts_with(&format!("invalid value '{value}' for environment variable {name}: expected ")), "{error}");

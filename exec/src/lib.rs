@@ -17,6 +17,7 @@ pub mod write;
 /// Items that Stoa's other crates need, and that carry no promise of compatibility.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::context::fast_paths::{DISABLED_FAST_PATHS, FAST_PATH_LOG, FAST_PATHS, FastPath, parse_fast_paths};
     pub use crate::operators::scan::indexes::explain::explain_access_paths;
     pub use crate::operators::scan::keys::shard_hashes_with;
     pub use crate::operators::scan::sample::TableSample;

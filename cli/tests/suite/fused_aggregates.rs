@@ -71,9 +71,14 @@ impl Pair {
 
     /// Returns whether the statement succeeds.
     pub fn compare(&self, sql: &str) -> bool {
+        self.rows(sql).is_some()
+    }
+
+    /// The sorted rows, if the statement succeeds.
+    pub fn rows(&self, sql: &str) -> Option<Vec<Vec<String>>> {
         let [fast, general] = self.0.each_ref().map(|(session, _)| sorted_rows(session, sql));
         assert_eq!(fast, general, "{sql}");
-        fast.is_some()
+        fast
     }
 
     pub fn notes(&self, sql: &str, note: &str) -> bool {

@@ -134,6 +134,7 @@ mod upserts;
 mod users;
 mod view_privileges;
 mod web_files;
+mod wide_tables;
 mod window_input;
 mod work;
 mod workbooks;

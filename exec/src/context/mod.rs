@@ -1,6 +1,7 @@
 //! What a running query shares: settings, cancellation, memory, profile.
 
 pub(crate) mod disk;
+pub(crate) mod fast_paths;
 pub(crate) mod held;
 pub(crate) mod kept;
 mod limits;
@@ -32,7 +33,7 @@ pub struct Settings {
     pub hash_zero: bool,
     /// Aggregate states are serialized and read back after every step. `STOA_SERIALIZE_STATES=1`.
     pub serialize_states: bool,
-    /// Fast paths on encoded data decline. `STOA_NO_FAST_PATHS=1`.
+    /// All fast paths decline. `STOA_NO_FAST_PATHS=1`.
     pub no_fast_paths: bool,
     /// Joins and groups are shuffled between leaves wherever that is possible. `STOA_ALWAYS_SHUFFLE=1`.
     pub always_shuffle: bool,

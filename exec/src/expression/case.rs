@@ -13,7 +13,8 @@ use super::node::{Compiled, select};
 use super::value::{Evaluated, Ints, from_i64};
 use crate::batch::canonical;
 use crate::batch::columns::{concat_arrays, gather};
-use crate::{Batch, Result};
+use crate::context::fast_paths::FastPath;
+use crate::{Batch, Result, Settings};
 
 /// `CASE WHEN ... THEN ... ELSE ... END`.
 #[derive(Debug)]
@@ -41,11 +42,12 @@ const BLENDED: usize = 4;
 const MASKED_COST: u32 = 16;
 
 impl Case {
-    pub(crate) fn new(branches: Vec<(Compiled, Compiled)>, otherwise: Compiled, form: Form) -> Case {
+    pub(crate) fn new(branches: Vec<(Compiled, Compiled)>, otherwise: Compiled, form: Form, settings: &Settings) -> Case {
         let results = branches.iter().map(|(_, result)| result).chain([&otherwise]);
         let constants: Option<Vec<ArrayRef>> = results.map(|result| result.constant().cloned()).collect();
-        let entries =
-            constants.filter(|_| form.ty == DataType::Utf8 && form.eager).and_then(|all| concat_arrays(&all, form.ty).ok());
+        let entries = constants
+            .filter(|_| form.ty == DataType::Utf8 && settings.uses(FastPath::CaseDictionary))
+            .and_then(|all| concat_arrays(&all, form.ty).ok());
         Case { branches, otherwise, form, entries: entries.filter(|entries| entries.null_count() == 0) }
     }
 

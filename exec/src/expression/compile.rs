@@ -2,7 +2,7 @@
 
 use stoa_functions::budget::{self, Mark};
 use stoa_functions::unit::Unit;
-use stoa_plan::functions::{Function, MySqlTimeFunction, NumberFunction, TextFunction, TimeFunction};
+use stoa_plan::functions::{Function, MySqlTimeFunction, NumberFunction, OperatorFunction, TextFunction, TimeFunction};
 use stoa_plan::{BinaryOp, DataType, Expr, LambdaCall, LambdaFunction, Literal, UnaryOp, Value};
 
 use super::arithmetic::{Arithmetic, FloatArithmetic};
@@ -16,11 +16,13 @@ use super::function::{Call, Properties};
 use super::lambda::{self, Lambda};
 use super::list::{InList, Set};
 use super::logic::{Is, Logic};
+use super::long_sum::LongSum;
 use super::node::{Compiled, Node};
 use super::pattern::{Language, Matcher, Pattern};
 use super::text::{Concat, Substring};
 use super::value::{int_at, literal};
 use super::{Parameters, bounds};
+use crate::context::fast_paths::FastPath;
 use crate::{Batch, Bounds, Error, Layout, Result, Settings};
 
 /// What a compilation needs.
@@ -37,9 +39,7 @@ impl Compiler<'_> {
     /// Compiles a whole expression.
     pub(crate) fn root(&self, expr: &Expr) -> Result<Compiled> {
         let mut compiled = self.compile(expr, 0)?;
-        if !self.settings.no_fast_paths {
-            self.wrap(&mut compiled);
-        }
+        self.wrap(&mut compiled);
         Ok(compiled)
     }
 
@@ -86,7 +86,7 @@ impl Compiler<'_> {
             Expr::Case { branches, otherwise, ty } => self.case(branches, otherwise.as_deref(), *ty, depth),
             Expr::InList { input, list, negated } => {
                 let list = list.iter().map(below).collect::<Result<Vec<_>>>()?;
-                in_list(&|| below(input), list, *negated, !self.settings.no_fast_paths)
+                in_list(&|| below(input), list, *negated, self.settings)
             }
             Expr::Like { input, pattern, escape, negated, case_insensitive } => {
                 let language = Language::Like { escape: *escape, case_insensitive: *case_insensitive };
@@ -98,12 +98,18 @@ impl Compiler<'_> {
                 let (form, bounds) = self.one_of(parts.iter(), *ty);
                 Ok(Compiled { bounds, ..inner(parts, *ty, 2, |parts| Node::Coalesce(Box::new(Coalesce { parts, form }))) })
             }
+            Expr::Function { function: Function::Operator(OperatorFunction::SumInOrder), args, ty } => {
+                let [first, Expr::Literal(Literal { value: Value::Str(signs), .. }), terms @ ..] = &args[..] else {
+                    return Err(Error::Internal("a sum has no signs".into()));
+                };
+                long_sum(std::iter::once(first).chain(terms).map(below).collect::<Result<_>>()?, signs, *ty)
+            }
             Expr::Function { function, args, ty } => {
                 let args = args.iter().map(below).collect::<Result<Vec<_>>>()?;
                 let mut compiled = call(*function, args, *ty)?;
                 match &mut compiled.node {
-                    Node::Call(call) => call.may_fuse = !self.settings.no_fast_paths,
-                    Node::Substring(substring) => substring.fast_paths = !self.settings.no_fast_paths,
+                    Node::Call(call) => call.fuse_json(self.settings),
+                    Node::Substring(substring) => substring.fast_paths = self.settings.uses(FastPath::PrefixSubstring),
                     _ => {}
                 }
                 Ok(compiled)
@@ -193,7 +199,7 @@ impl Compiler<'_> {
             while let (Some(condition), Some(result)) = (parts.next(), parts.next()) {
                 branches.push((condition, result));
             }
-            Node::Case(Box::new(Case::new(branches, otherwise, form)))
+            Node::Case(Box::new(Case::new(branches, otherwise, form, self.settings)))
         });
         node.bounds = known;
         Ok(node)
@@ -203,10 +209,10 @@ impl Compiler<'_> {
     fn one_of<'c>(&self, results: impl Iterator<Item = &'c Compiled>, ty: DataType) -> (Form, Bounds) {
         let values = results.filter(|result| result.constant().is_none_or(|value| value.null_count() == 0));
         let range = values.filter_map(|result| bounds::effective(result.bounds, ty)).reduce(bounds::union);
-        let eager = !self.settings.no_fast_paths;
-        let narrow = eager
-            && matches!(ty, DataType::Decimal { precision: 19.., .. })
-            && range.is_some_and(|range| bounds::narrow(ty, range));
+        let eager = self.settings.uses(FastPath::EagerBranches);
+        let narrow = matches!(ty, DataType::Decimal { precision: 19.., .. })
+            && range.is_some_and(|range| bounds::narrow(ty, range))
+            && self.settings.uses(FastPath::NarrowBranches);
         (Form { ty, narrow, eager }, Bounds { range })
     }
 
@@ -216,6 +222,7 @@ impl Compiler<'_> {
             && !compiled.volatile
             && !matches!(compiled.node, Node::Column(_))
             && let Some(domain) = Domain::of(&self.layout.columns[column], compiled.cost, compiled.node.has_calls())
+            && self.settings.uses(FastPath::PerEntryExpressions)
         {
             let placeholder = leaf(Node::Column(column), DataType::Utf8, Bounds::default(), vec![column]);
             let inner = std::mem::replace(compiled, placeholder);
@@ -337,6 +344,24 @@ fn arithmetic(op: BinaryOp, left: Compiled, right: Compiled, ty: DataType) -> Re
     Ok(node)
 }
 
+fn long_sum(terms: Vec<Compiled>, signs: &str, ty: DataType) -> Result<Compiled> {
+    if terms.len() != signs.len() + 1 || terms[0].ty != ty || !terms.iter().all(|term| term.ty.is_numeric()) {
+        return Err(Error::Internal("a sum has invalid terms".into()));
+    }
+    let operand = |at: usize, ty, bounds| leaf(Node::Column(at), ty, bounds, vec![at]);
+    let (mut operators, mut bounds) = (Vec::with_capacity(signs.len()), terms[0].bounds);
+    for (sign, term) in signs.bytes().zip(&terms[1..]) {
+        let op = if sign == b'-' { BinaryOp::Sub } else { BinaryOp::Add };
+        let operator = arithmetic(op, operand(0, ty, bounds), operand(1, term.ty, term.bounds), ty)?;
+        bounds = operator.bounds;
+        operators.push(operator);
+    }
+    let fails = operators.iter().any(|operator| operator.fallible);
+    let cost = operators.iter().fold(0u32, |cost, operator| cost.saturating_add(operator.cost));
+    let sum = inner(terms, ty, cost, |terms| Node::LongSum(Box::new(LongSum { terms, operators })));
+    Ok(Compiled { bounds, fallible: sum.fallible || fails, ..sum })
+}
+
 fn unary(op: UnaryOp, input: Compiled) -> Result<Compiled> {
     if op != UnaryOp::Negate {
         return try_inner(vec![input], DataType::Bool, 1, |mut parts| {
@@ -354,9 +379,9 @@ fn unary(op: UnaryOp, input: Compiled) -> Result<Compiled> {
     arithmetic(op, constant(&Literal { ty, value: zero })?, input, ty)
 }
 
-fn in_list(operand: &dyn Fn() -> Result<Compiled>, list: Vec<Compiled>, negated: bool, fast_paths: bool) -> Result<Compiled> {
+fn in_list(operand: &dyn Fn() -> Result<Compiled>, list: Vec<Compiled>, negated: bool, settings: &Settings) -> Result<Compiled> {
     let input = operand()?;
-    if let Some((set, has_null)) = Set::of(&input, &list, fast_paths) {
+    if let Some((set, has_null)) = Set::of(&input, &list, settings) {
         return try_inner(vec![input], DataType::Bool, 2, |mut parts| {
             let input = parts.pop().ok_or_else(|| Error::Internal("no operand".into()))?;
             Ok(Node::InList(Box::new(InList { input, set, has_null, negated })))
@@ -455,38 +480,4 @@ fn date_part(part: Part, args: Vec<Compiled>, ty: DataType) -> Result<Compiled> 
     node.fallible |= matches!(part, Part::Start(_)) && range.is_none();
     node.bounds = Bounds { range };
     Ok(node)
-}
-
-impl Node {
-    /// Whether a function of the library is called in it.
-    fn has_calls(&mut self) -> bool {
-        matches!(self, Node::Call(_)) || self.children_mut().into_iter().any(|child| child.node.has_calls())
-    }
-
-    fn children_mut(&mut self) -> Vec<&mut Compiled> {
-        match self {
-            Node::Column(_) | Node::Constant(_) | Node::PerEntry(_) | Node::Instance(_) => vec![],
-            Node::Arithmetic(node) => node.operands_mut(),
-            Node::Float(node) => vec![&mut node.left, &mut node.right],
-            Node::Bits(node) => vec![&mut node.left, &mut node.right],
-            Node::Interval(node) => vec![&mut node.left, &mut node.right],
-            Node::Compare(node) => node.operands_mut(),
-            Node::Logic(node) => node.parts.iter_mut().collect(),
-            Node::Is(node) => vec![&mut node.input],
-            Node::Case(node) => {
-                let mut all: Vec<&mut Compiled> = node.branches.iter_mut().flat_map(|(c, r)| [c, r]).collect();
-                all.push(&mut node.otherwise);
-                all
-            }
-            Node::Coalesce(node) => node.parts.iter_mut().collect(),
-            Node::Cast(node) => vec![node.input_mut()],
-            Node::InList(node) => vec![&mut node.input],
-            Node::Pattern(node) => vec![&mut node.input, &mut node.pattern],
-            Node::DatePart(node) => vec![&mut node.input],
-            Node::Substring(node) => vec![&mut node.input],
-            Node::Concat(node) => vec![&mut node.left, &mut node.right],
-            Node::Lambda(node) => node.operands.iter_mut().collect(),
-            Node::Call(node) => node.args_mut().iter_mut().collect(),
-        }
-    }
 }

@@ -11,7 +11,8 @@ use stoa_plan::functions::{Function, JsonFunction, MySqlFunction, OperatorFuncti
 use super::cast::cast_array;
 use super::node::{Compiled, Node};
 use super::value::Evaluated;
-use crate::{Batch, Bounds, Error, Result};
+use crate::context::fast_paths::FastPath;
+use crate::{Batch, Bounds, Error, Result, Settings};
 
 /// A call of a function.
 #[derive(Debug)]
@@ -24,7 +25,7 @@ pub(crate) struct Call {
     /// The state of `RAND(seed)`, which continues from batch to batch.
     generator: Mutex<Option<SeededRandom>>,
     /// Whether it may be evaluated together with the call that is its first argument.
-    pub(crate) may_fuse: bool,
+    may_fuse: bool,
 }
 
 /// What is known of a call.
@@ -61,6 +62,11 @@ impl Call {
         &mut self.args
     }
 
+    /// Fuses the call with the parsing of its argument, if that is possible.
+    pub(crate) fn fuse_json(&mut self, settings: &Settings) {
+        self.may_fuse = self.fused_json().is_some() && settings.uses(FastPath::FusedJsonExtraction);
+    }
+
     /// The function and the unparsed string, if this extracts a constant path from `json_parse` of that string.
     fn fused_json(&self) -> Option<(JsonFunction, &Compiled)> {
         use JsonFunction::{Extract, ExtractText, Parse, Part};
@@ -68,12 +74,12 @@ impl Call {
         let [Compiled { node: Node::Call(inner), .. }, paths @ ..] = &self.args[..] else { return None };
         let (Function::Json(Parse), [text]) = (inner.function, &inner.args[..]) else { return None };
         let are_constant = paths.iter().all(|path| path.constant().is_some_and(|path| path.logical_null_count() == 0));
-        (self.may_fuse && are_constant && text.ty == DataType::Utf8).then_some((function, text))
+        (are_constant && text.ty == DataType::Utf8).then_some((function, text))
     }
 
     pub(crate) fn evaluate(&self, batch: &Batch) -> Result<Evaluated> {
         let mut arguments = Vec::with_capacity(self.args.len());
-        let (fused, first) = self.fused_json().unzip();
+        let (fused, first) = self.fused_json().filter(|_| self.may_fuse).unzip();
         for (arg, ty) in first.or(self.args.first()).into_iter().chain(self.args.iter().skip(1)).zip(&self.passed) {
             let value = arg.canonical(batch)?;
             let array = cast_array(value.array(), ty, false)?;

@@ -11,7 +11,8 @@ use super::bounds;
 use super::node::Compiled;
 use super::string_set::StringSet;
 use super::value::{Evaluated, Ints, int_at};
-use crate::{Batch, Result};
+use crate::context::fast_paths::FastPath;
+use crate::{Batch, Result, Settings};
 
 /// `input [NOT] IN (constants)`.
 #[derive(Debug)]
@@ -41,14 +42,14 @@ const BITS: i128 = 1 << 16;
 
 impl Set {
     /// The set of the constants in the input's own terms, and whether a NULL is among them. `None` if there is no set for the type.
-    pub(crate) fn of(input: &Compiled, list: &[Compiled], fast_paths: bool) -> Option<(Set, bool)> {
+    pub(crate) fn of(input: &Compiled, list: &[Compiled], settings: &Settings) -> Option<(Set, bool)> {
         let constants: Vec<&ArrayRef> = list.iter().map(Compiled::constant).collect::<Option<_>>()?;
         let has_null = constants.iter().any(|c| c.logical_null_count() > 0);
         let valid = || constants.iter().zip(list).filter(|(c, _)| c.logical_null_count() == 0);
         if input.ty == stoa_plan::DataType::Utf8 {
             let strings: Option<HashSet<String>> =
                 valid().map(|(c, _)| Some(c.as_string_view_opt()?.value(0).to_owned())).collect();
-            return Some((Set::Strings(StringSet::new(strings?, fast_paths)), has_null));
+            return Some((Set::Strings(StringSet::new(strings?, settings.uses(FastPath::PerfectHashLists))), has_null));
         }
         let range = bounds::effective(input.bounds, input.ty)?;
         let scale = bounds::scale(input.ty);

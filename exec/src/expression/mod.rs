@@ -23,6 +23,7 @@ mod function;
 mod lambda;
 mod list;
 mod logic;
+mod long_sum;
 mod monotonic;
 mod node;
 mod pattern;

@@ -17,6 +17,7 @@ use super::function::Call;
 use super::lambda::Lambda;
 use super::list::InList;
 use super::logic::{Is, Logic};
+use super::long_sum::LongSum;
 use super::pattern::Pattern;
 use super::template::Instance;
 use super::text::{Concat, Substring};
@@ -49,6 +50,7 @@ pub(crate) enum Node {
     Constant(ArrayRef),
     Arithmetic(Box<Arithmetic>),
     Float(Box<FloatArithmetic>),
+    LongSum(Box<LongSum>),
     Bits(Box<Bits>),
     Interval(Box<IntervalArithmetic>),
     Compare(Box<Compare>),
@@ -85,6 +87,7 @@ impl Compiled {
             Node::Constant(array) => Ok(Evaluated::Scalar(array.clone())),
             Node::Arithmetic(node) => node.evaluate(batch),
             Node::Float(node) => node.evaluate(batch),
+            Node::LongSum(node) => node.evaluate(batch),
             Node::Bits(node) => node.evaluate(batch),
             Node::Interval(node) => node.evaluate(batch),
             Node::Compare(node) => node.evaluate(batch),
@@ -174,4 +177,39 @@ pub(crate) fn select(batch: &Batch, columns: &[usize], keep: &BooleanArray) -> R
 /// A boolean array as a value.
 pub(crate) fn booleans(array: BooleanArray) -> Evaluated {
     Evaluated::Array(Arc::new(array))
+}
+
+impl Node {
+    /// Whether a function of the library is called in it.
+    pub(super) fn has_calls(&mut self) -> bool {
+        matches!(self, Node::Call(_)) || self.children_mut().into_iter().any(|child| child.node.has_calls())
+    }
+
+    pub(super) fn children_mut(&mut self) -> Vec<&mut Compiled> {
+        match self {
+            Node::Column(_) | Node::Constant(_) | Node::PerEntry(_) | Node::Instance(_) => vec![],
+            Node::Arithmetic(node) => node.operands_mut(),
+            Node::Float(node) => vec![&mut node.left, &mut node.right],
+            Node::LongSum(node) => node.terms.iter_mut().collect(),
+            Node::Bits(node) => vec![&mut node.left, &mut node.right],
+            Node::Interval(node) => vec![&mut node.left, &mut node.right],
+            Node::Compare(node) => node.operands_mut(),
+            Node::Logic(node) => node.parts.iter_mut().collect(),
+            Node::Is(node) => vec![&mut node.input],
+            Node::Case(node) => {
+                let mut all: Vec<&mut Compiled> = node.branches.iter_mut().flat_map(|(c, r)| [c, r]).collect();
+                all.push(&mut node.otherwise);
+                all
+            }
+            Node::Coalesce(node) => node.parts.iter_mut().collect(),
+            Node::Cast(node) => vec![node.input_mut()],
+            Node::InList(node) => vec![&mut node.input],
+            Node::Pattern(node) => vec![&mut node.input, &mut node.pattern],
+            Node::DatePart(node) => vec![&mut node.input],
+            Node::Substring(node) => vec![&mut node.input],
+            Node::Concat(node) => vec![&mut node.left, &mut node.right],
+            Node::Lambda(node) => node.operands.iter_mut().collect(),
+            Node::Call(node) => node.args_mut().iter_mut().collect(),
+        }
+    }
 }

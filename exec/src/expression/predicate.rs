@@ -14,6 +14,7 @@ use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, ScanColumn, UnaryOp};
 use super::compile::Compiler;
 use super::monotonic::first_at_least;
 use super::{Expression, Parameters, bounds, value};
+use crate::context::fast_paths::FastPath;
 use crate::{Batch, Bounds, Layout, LayoutColumn, Result, Settings};
 
 /// Turns a conjunct over exactly one of `columns` into a predicate in the column's own terms; `None` if it reads several or none,
@@ -109,11 +110,12 @@ impl Maker<'_> {
                 let Some(op) = op.mirrored() else { return Ok(None) };
                 self.constant(left)?.and_then(|c| compare(op, c))
             }
-            Expr::Binary { op, left, right, .. } if !self.settings.no_fast_paths => match op.mirrored() {
+            Expr::Binary { op, left, right, .. } => match op.mirrored() {
                 Some(mirrored) if left.columns().is_empty() => self.of_function(mirrored, right, left)?,
                 Some(_) => self.of_function(*op, left, right)?,
                 None => None,
-            },
+            }
+            .filter(|_| self.settings.uses(FastPath::MonotonicPredicates)),
             Expr::InList { input, list, negated: false } if self.is_column(input) || self.is_widened_column(input) => {
                 let (mut values, range) = (Vec::new(), bounds::of_type(self.ty).filter(|_| !self.is_column(input)));
                 for item in list {

@@ -23,12 +23,13 @@ use stoa_plan::{Collation, DataType};
 
 use crate::batch::canonical;
 use crate::batch::columns::gather;
+use crate::context::fast_paths::FastPath;
 use crate::expression::{datum, in_sql_order};
 use crate::operators::sort::least;
 use crate::operators::sort::order::OrderKeys;
 use crate::operators::sort::packed::ordinals;
 use crate::operators::sort::ties::Ties;
-use crate::{CancelToken, Result};
+use crate::{CancelToken, Result, Settings};
 
 /// What the first key of a row must be for the row to be among the first ones.
 pub(crate) struct Threshold {
@@ -36,8 +37,7 @@ pub(crate) struct Threshold {
     options: SortOptions,
     converter: RowConverter,
     wanted: usize,
-    /// Whether keys may be compared as integers.
-    pub packs: bool,
+    pub settings: Settings,
     bound: Mutex<Option<Arc<Bound>>>,
     /// What decides between rows with the same first key, if there are further ones.
     pub ties: Option<Ties>,
@@ -68,7 +68,7 @@ impl Threshold {
     /// A threshold for the first `wanted` rows by a key of this type, which lets everything pass.
     pub fn new(ty: DataType, options: SortOptions, wanted: usize) -> Result<Threshold> {
         let converter = RowConverter::new(vec![SortField::new_with_options(ty.to_arrow(), options)])?;
-        Ok(Threshold { ty, options, converter, wanted, packs: false, bound: Mutex::new(None), ties: None })
+        Ok(Threshold { ty, options, converter, wanted, settings: Settings::default(), bound: Mutex::new(None), ties: None })
     }
 
     /// How many rows are the first ones.
@@ -148,9 +148,9 @@ impl Threshold {
     pub fn compared(&self, keys: &ArrayRef, peers: bool) -> Result<Option<BooleanBuffer>> {
         let Some(bound) = self.bound().filter(|bound| bound.values.is_some()) else { return Ok(None) };
         if let Some(coded) = keys.as_dictionary_opt::<UInt32Type>()
-            && self.packs
             && coded.keys().null_count() == 0
             && coded.values().len() <= keys.len() / 2
+            && self.settings.uses(FastPath::DictionaryThreshold)
         {
             let entries = self.compared(coded.values(), peers)?.map(|passes| flags_of(&passes));
             return Ok(entries.map(|entries| passing(coded.keys().values(), |code: u32| entries[code as usize] != 0)));
@@ -178,7 +178,7 @@ impl Threshold {
             (Arrow::Decimal64(_, a), Arrow::Decimal64(_, b) | Arrow::Decimal128(_, b)) => a == b,
             (a, b) => a == b,
         };
-        let last = (self.packs && same_unit).then(|| last.to_data())?;
+        let last = (same_unit && self.settings.uses(FastPath::IntegerThreshold)).then(|| last.to_data())?;
         let flip = -i64::from(self.options.descending);
         let end = (ordinals(&last)?[0] ^ flip).checked_add(i64::from(peers))?;
         Some(passing(&ordinals(&keys.to_data())?, move |key: i64| (key ^ flip) < end))
@@ -201,7 +201,7 @@ impl Threshold {
     pub fn least(&self, keys: &ArrayRef) -> Result<ArrayRef> {
         let keys = canonical(keys, self.ty)?;
         let pack = || OrderKeys::packed(std::slice::from_ref(&keys), &[self.options], keys.len(), &CancelToken::default());
-        let packed = self.packs.then(pack).transpose()?.flatten();
+        let packed = self.settings.uses(FastPath::PackedSortKeys).then(pack).transpose()?.flatten();
         let least = least(&packed.map_or_else(|| self.order_keys(&keys), Ok)?, self.wanted);
         let least = gather(&keys, &least.into_iter().map(|(_, row)| row).collect())?;
         self.lower(&least.slice(self.wanted - 1, 1))?;

@@ -6,6 +6,7 @@ use parking_lot::Mutex;
 use stoa_plan::{Aggregate, Node, Phase, Plan};
 
 use crate::batch::columns::distinct_bytes;
+use crate::context::fast_paths::FastPath;
 use crate::context::held::{Held, Rows};
 use crate::context::profile::LocalCounts;
 use crate::operators::aggregate::{
@@ -75,7 +76,10 @@ impl Executor<'_> {
         let is_alone = |own: &Scope| scope.is_some() || own.partition.is_none();
         let run = |own: &Scope| self.aggregate_into(plan, aggregate, own, is_alone(own), &states, &parts);
         // Key ranges and direct tables span all partitions.
-        let together = self.has_many_groups(plan) && !needs_table && is_one_pipeline(&aggregate.input);
+        let together = self.has_many_groups(plan)
+            && !needs_table
+            && is_one_pipeline(&aggregate.input)
+            && self.ctx.settings.uses(FastPath::JointPartitions);
         // Reading the states of a view has a high fixed cost.
         let together =
             together || matches!(&aggregate.input.node, Node::Aggregate(input) if matches!(input.phase, Phase::View(_)));
@@ -155,6 +159,7 @@ impl Executor<'_> {
         if let Some(orders) = orders_of_extremes(aggregate, &pipeline.layout)
             && pipeline.stages.iter().all(keeps_columns)
             && let Source::Scan(scan) = &mut pipeline.source
+            && self.ctx.settings.uses(FastPath::ZoneMapExtremes)
             && let Some(batch) = scan.take_extremes(&orders)?
         {
             let mut state = sink.local()?;
@@ -173,16 +178,16 @@ impl Executor<'_> {
         input: &Pipeline,
         general: &'s AggregateSink<'s>,
     ) -> Option<DirectSink<'s>> {
-        if self.ctx.settings.no_fast_paths || general.merge || general.first.is_some() || general.enough < usize::MAX {
+        if general.merge || general.first.is_some() || general.enough < usize::MAX {
             return None;
         }
         DirectSink::new(general, input.source_rows().min(aggregate.input.rows as usize), plan.rows as usize, self.ctx)
+            .filter(|_| self.ctx.settings.uses(FastPath::DirectAggregation))
     }
 
     /// Whether the estimated groups are many, and all of them are needed.
     fn has_many_groups(&self, plan: &Plan) -> bool {
-        !self.ctx.settings.no_fast_paths
-            && self.inline.is_none()
+        self.inline.is_none()
             && self.passing.enough(plan) == usize::MAX
             && plan.rows as usize / STREAMED_VECTORS >= self.ctx.settings.vector_size
     }
@@ -191,11 +196,14 @@ impl Executor<'_> {
         self.has_many_groups(plan)
             && plan.rows * STREAMED_ROWS_PER_GROUP >= aggregate.input.rows
             && plan.rows * SCANNED_ROWS_PER_GROUP >= input.source_rows() as f64
+            && self.ctx.settings.uses(FastPath::RangeAggregation)
     }
 
     /// What drops the rows of groups that a sort above does not read. The scan of the pipeline gets its threshold.
     fn first_groups(&self, plan: &Plan, aggregate: &Aggregate, pipeline: &mut Pipeline) -> Result<Option<GroupFilter>> {
-        let Some(first) = self.passing.first_groups(plan) else { return Ok(None) };
+        let Some(first) = self.passing.first_groups(plan).filter(|_| self.ctx.settings.uses(FastPath::FirstGroups)) else {
+            return Ok(None);
+        };
         let keys =
             first.keys.iter().map(|at| self.compile(&aggregate.keys[*at].1, &pipeline.layout)).collect::<Result<Vec<_>>>()?;
         if let Some(column) = keys[0].column() {

@@ -10,6 +10,7 @@ use stoa_plan::{Field, Query};
 use stoa_scheduler::Workers;
 
 use crate::batch::columns::distinct_bytes;
+use crate::context::fast_paths::FastPath;
 use crate::context::held::{Held, Rows};
 use crate::context::profile::{Profile, Progress};
 use crate::expression::sequences::SerialPool;
@@ -85,7 +86,8 @@ pub(super) fn run_on_workers(
             Tables::Local(storage, pool) => (storage, pool, None),
             Tables::OnLeaves(leaves, here) => (here, None, Some(Leaves::new(leaves, query))),
         };
-        let by_bytes = (leaves.is_none() && !ctx.settings.no_fast_paths).then(|| group_by_bytes(query, storage)).flatten();
+        let by_bytes = leaves.is_none().then(|| group_by_bytes(query, storage)).flatten();
+        let by_bytes = by_bytes.filter(|_| ctx.settings.uses(FastPath::GroupByBytes));
         let query = by_bytes.as_ref().map_or(query, |(rewritten, _)| rewritten);
         let pool = workers.map(|workers| Pool::Leased(workers, depth)).or(pool.map(Pool::Fixed));
         let serial = SerialPool::for_query(query)?;

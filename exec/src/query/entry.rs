@@ -17,6 +17,7 @@ use stoa_plan::internal::EncodedPlan;
 use stoa_plan::{Literal, Node, ParameterId, Query, ROW_ADDRESS, stack};
 use stoa_scheduler::Workers;
 
+use crate::context::fast_paths::FastPath;
 use crate::context::profile::{Profile, Progress, Recorder};
 use crate::expression::Templates;
 use crate::operators::scan::Paths;
@@ -225,7 +226,8 @@ impl<'p> PreparedQuery<'p> {
     /// The same for another process, which counts the failures.
     #[must_use]
     pub fn attempt_for_peer(&self, tables: &dyn Storage, values: &ParameterValues, settings: &Settings) -> Option<Answer<'_>> {
-        (!settings.no_fast_paths && self.may_be_small()).then(|| self.attempt_as(Mode::Lookup, tables, values, settings))?
+        (self.may_be_small() && settings.uses(FastPath::PointQuery))
+            .then(|| self.attempt_as(Mode::Lookup, tables, values, settings))?
     }
 
     fn attempt_as(&self, mode: Mode, tables: &dyn Storage, values: &ParameterValues, settings: &Settings) -> Option<Answer<'_>> {
@@ -252,7 +254,7 @@ impl<'p> PreparedQuery<'p> {
 
     /// Makes an attempt unless the latest ones failed. One failure is enough for a plan that is estimated to be large.
     fn unless_failing<T>(&self, mode: Mode, settings: &Settings, attempt: impl FnOnce() -> Option<T>) -> Option<T> {
-        if settings.no_fast_paths || !self.may_be_small() {
+        if !self.may_be_small() || !settings.uses(FastPath::PointQuery) {
             return None;
         }
         let counter = &self.failures[usize::from(mode.may_wait())];

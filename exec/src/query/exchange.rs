@@ -10,6 +10,7 @@ use std::time::Instant;
 use parking_lot::Mutex;
 use stoa_plan::{ExchangeKind, Join, JoinKind, Node, Phase, Plan, ROW_ADDRESS, Side};
 
+use crate::context::fast_paths::FastPath;
 use crate::context::held::{Rows, rows};
 use crate::context::profile::LocalCounts;
 use crate::pipeline::Pipeline;
@@ -105,7 +106,7 @@ impl Executor<'_> {
     /// Whether a leaf runs a fragment faster over all its partitions at once. Each would compile the pipelines again, and clear bitmaps and
     /// arrays over the key range of the whole table. Neither cost shrinks as leaves are added.
     pub fn is_small_share(&self, plan: &Plan, (partitions, rows): (usize, u64)) -> bool {
-        if !self.is_on_leaf || rows > SMALL_SHARE || self.ctx.settings.no_fast_paths {
+        if !self.is_on_leaf || rows > SMALL_SHARE || !self.ctx.settings.uses(FastPath::SmallShare) {
             return false;
         }
         let (mut is_suited, mut has_tables) = (true, false);

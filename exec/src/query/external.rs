@@ -7,6 +7,7 @@ use stoa_plan::functions::{Function, NestedFunction};
 use stoa_plan::optimizer::is_volatile;
 use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Literal, Node, Phase, Plan, Scan, ScanColumn, Value};
 
+use crate::context::fast_paths::FastPath;
 use crate::expression::may_fail;
 use crate::operators::external::{ExternalSource, ExternalTable, Reader};
 use crate::operators::parquet::{ParquetScan, add_claims, pruning_filters};
@@ -26,7 +27,7 @@ struct Conjuncts {
 impl Executor<'_> {
     /// The pipeline over an external table. Fragments of other tables run once a partition: the first of them has all of its rows.
     pub fn external(&self, plan: &Plan, scan: &Scan, table: &dyn ExternalTable, scope: &Scope) -> Result<Pipeline> {
-        let parquet = table.files().filter(|files| !self.ctx.settings.no_fast_paths && files.are_parquet());
+        let parquet = table.files().filter(|files| files.are_parquet() && self.ctx.settings.uses(FastPath::ParquetPushdown));
         let Conjuncts { pushed, residual } = self.split_filters(scan, parquet.is_some());
         let mut all: Vec<&ScanColumn> = scan.columns.iter().filter(|column| self.required.wants(plan, column.field.id)).collect();
         let produced = all.len();

@@ -7,6 +7,7 @@ use rayon::prelude::*;
 use stoa_plan::{Expr, NodeId, ScanColumn};
 
 use crate::Result;
+use crate::context::fast_paths::FastPath;
 use crate::expression::native_predicate;
 use crate::operators::aggregate::{AggregateState, FusedPlan, FusedSink, FusedState};
 use crate::operators::sink::AggregateSink;
@@ -35,8 +36,9 @@ impl Executor<'_> {
         // A limit that takes a quarter of the rows to reach saves less than fusion does.
         let ends_late = general.enough == usize::MAX || general.enough > pipeline.source_rows() / 4 && adds_no_rows();
         let reads_most_rows = !general.merge && general.first.is_none() && ends_late;
-        let may_fuse =
-            reads_most_rows && !settings.no_fast_paths && pipeline.source_rows() / LEAST_VECTORS >= settings.vector_size;
+        let may_fuse = reads_most_rows
+            && pipeline.source_rows() / LEAST_VECTORS >= settings.vector_size
+            && settings.uses(FastPath::FusedAggregation);
         let plan =
             if may_fuse { FusedPlan::new(&general.aggregation, &|expr| self.compile(expr, &pipeline.layout).ok()) } else { None };
         let predicate = |condition: &Expr, at: usize| {

@@ -9,6 +9,7 @@ use stoa_plan::optimizer::is_volatile;
 use stoa_plan::{Join, Node, NodeId, Plan, Side, SubplanScan};
 
 use crate::Layout;
+use crate::context::fast_paths::FastPath;
 use crate::query::exchange::{build_side, has_tail};
 use crate::query::executor::Executor;
 use crate::query::join::{Built, table_of};
@@ -68,7 +69,7 @@ pub(super) struct Invariants {
 impl Invariants {
     /// `None` if the term has none, or one that cannot be kept.
     pub fn of(exec: &Executor<'_>, step: &Plan, rounds: u32) -> Option<Invariants> {
-        if exec.leaves.is_some() || exec.ctx.settings.no_fast_paths {
+        if exec.leaves.is_some() || !exec.ctx.settings.uses(FastPath::LoopInvariants) {
             return None;
         }
         let mut plan = step.clone();

@@ -5,6 +5,7 @@ use arrow::datatypes::{DataType as Arrow, SchemaRef};
 use stoa_plan::Field;
 
 use crate::batch::codes::{ReceivedBytes, are_codes, repeats_entries, with_columns};
+use crate::context::fast_paths::FastPath;
 use crate::context::held::{Held, Rows};
 use crate::{Batch, Bounds, Error, Layout, QueryContext, Reservation, Result};
 
@@ -152,7 +153,7 @@ pub(crate) fn received_rows(fields: &[Field], senders: &[ReceivedRows], ctx: &Qu
     senders.iter().for_each(|rows| widen(&mut bounds, rows.bounds.iter().copied()));
     let mut layout = Layout::of(fields, &bounds);
     // Strings may come back from disk without their codes.
-    if !ctx.settings.no_fast_paths && on_disk().next().is_none() {
+    if on_disk().next().is_none() && ctx.settings.uses(FastPath::StringNumbers) {
         for (at, column) in layout.columns.iter_mut().enumerate() {
             column.numbered = repeats_entries(in_memory().map(|batch| batch.column(at)));
             column.without_nulls = in_memory().all(|batch| batch.column(at).logical_null_count() == 0);

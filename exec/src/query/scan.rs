@@ -3,6 +3,7 @@
 use stoa_plan::{ColumnId, Expr, FilterId, Plan, Scan};
 
 use crate::Result;
+use crate::context::fast_paths::FastPath;
 use crate::operators::scan::{Effort, Paths, ScanInput, ScanSource};
 use crate::pipeline::{Pipeline, Source};
 use crate::query::bounded_scan::BoundedScan;
@@ -29,7 +30,8 @@ impl Executor<'_> {
         let mut input = self.scan_input(plan, scan, scope)?;
         let _budget = self.budget().enter();
         // Opening a child column may wait.
-        let reads_paths = !input.settings.no_fast_paths && self.inline.as_ref().is_none_or(|budget| budget.mode.may_wait());
+        let reads_paths =
+            input.settings.uses(FastPath::PathColumns) && self.inline.as_ref().is_none_or(|budget| budget.mode.may_wait());
         let (rewritten, paths) = if reads_paths { Paths::extract(scan, outputs, &input)? } else { None }.unzip();
         let scan = rewritten.as_ref().unwrap_or(scan);
         if paths.is_some() && !outputs.is_empty() {

@@ -9,6 +9,7 @@ use stoa_plan::distribute::sorted_below;
 use stoa_plan::{ColumnId, Field, Node, Plan, SortKey};
 
 use crate::batch::columns::{concat_batches, distinct_bytes, gather_batch};
+use crate::context::fast_paths::FastPath;
 use crate::context::held::{Held, Rows, load};
 use crate::operators::project::Output;
 use crate::operators::pushed_key::PushedKey;
@@ -100,20 +101,22 @@ impl<'a> SortInput<'a> {
         let mut first = SortInput { exec, keys, wanted, threshold: None, cutoff: None };
         let (Some(wanted @ 1..), Some(key)) = (wanted, keys.first()) else { return Ok(first) };
         let mut threshold = Threshold::new(key.expr.data_type(), options(key), wanted)?;
-        threshold.packs = !exec.ctx.settings.no_fast_paths;
-        if keys.len() > 1 && wanted <= TOP_K_LIMIT {
+        let settings = &exec.ctx.settings;
+        threshold.settings = settings.clone();
+        if keys.len() > 1 && wanted <= TOP_K_LIMIT && settings.uses(FastPath::TopNTies) {
             let (types, options): (_, Vec<_>) =
                 keys.iter().enumerate().map(|(at, key)| ((at, key.expr.data_type()), options(key))).unzip();
             threshold.ties = Some(Ties::new(Order::new(0, types, &options, Layout::default(), exec.ctx)?, wanted));
         }
         let threshold = first.threshold.insert(Arc::new(threshold));
-        first.cutoff = Cutoff::new(threshold.clone(), input.rows, exec.ctx).filter(|_| wanted > TOP_K_LIMIT);
+        first.cutoff = Cutoff::new(threshold.clone(), input.rows, exec.ctx)
+            .filter(|_| wanted > TOP_K_LIMIT && settings.uses(FastPath::SortCutoff));
         Ok(first)
     }
 
     /// [`SortInput::of_pipeline`] of the input of a sort.
     fn of(&self, nodes: (&Plan, &Plan), input: &Plan, scope: &Scope) -> Result<Unsorted> {
-        if let Some(wanted) = self.wanted.filter(|_| !self.exec.ctx.settings.no_fast_paths) {
+        if let Some(wanted) = self.wanted {
             self.exec.passing.read_first(input, self.keys, wanted)?;
         }
         self.of_pipeline(nodes, self.exec.open(input, scope)?)
@@ -122,10 +125,12 @@ impl<'a> SortInput<'a> {
     /// Rows of a pipeline among which the first ones of the sort `plan` are, with the columns that are read above `reader`.
     fn of_pipeline(&self, (plan, reader): (&Plan, &Plan), mut pipeline: Pipeline) -> Result<Unsorted> {
         let exec = self.exec;
-        let is_few = !exec.ctx.settings.no_fast_paths && pipeline.yields_at_most(FEW_ROWS);
-        let top = self.wanted.filter(|wanted| *wanted == 0 || *wanted <= TOP_K_LIMIT && !is_few);
+        let is_few = || pipeline.yields_at_most(FEW_ROWS) && exec.ctx.settings.uses(FastPath::SmallSort);
+        let top = self.wanted.filter(|wanted| *wanted == 0 || *wanted <= TOP_K_LIMIT && !is_few());
         let order = compute_keys(exec, reader, self.keys, &mut pipeline)?;
-        if let Some(threshold) = self.threshold.as_ref().filter(|_| top.is_some() || self.cutoff.is_some()) {
+        if let Some(threshold) = self.threshold.as_ref().filter(|_| top.is_some() || self.cutoff.is_some())
+            && exec.ctx.settings.uses(FastPath::TopNPushdown)
+        {
             let keys = (order.payload..order.layout.columns.len()).map(PushedKey::Column).collect();
             pipeline.attach(keys, threshold, top.is_some())?;
         }

@@ -8,6 +8,7 @@ use stoa_columnstore::Reads;
 use stoa_plan::Query;
 use stoa_scheduler::Workers;
 
+use crate::context::fast_paths::FastPath;
 use crate::context::profile::{Profile, Progress};
 use crate::query::entry::PreparedQuery;
 use crate::query::flow::Flow;
@@ -71,8 +72,10 @@ fn stream(
     let FragmentSink { codes, take } = sink;
     let started = Instant::now();
     let computes = query.subplans.iter().any(|subplan| !matches!(subplan.kind, stoa_plan::SubplanKind::Received(_)));
-    let seems_small =
-        !computes && !ctx.settings.no_fast_paths && !ctx.settings.spill && PreparedQuery::borrowed(query).seems_small();
+    let seems_small = !computes
+        && !ctx.settings.spill
+        && PreparedQuery::borrowed(query).seems_small()
+        && ctx.settings.uses(FastPath::InlineFragment);
     let attempt = |reads: &Reads| {
         let mut exec = fragment_executor(query, storage, received, ctx, &Progress::default(), reads)?.sending_codes(codes);
         exec.inline = Some(InlineBudget::new(Mode::Start, &ctx.settings));

@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 use arrow::compute::SortOptions;
 use stoa_plan::{ColumnId, ExchangeKind, Expr, Field, Frame, Node, Plan, Window, WindowCall, WindowFunction};
 
+use crate::context::fast_paths::FastPath;
 use crate::operators::aggregate::{constant_argument, for_function};
 use crate::operators::project::Output;
 use crate::operators::window::{Call, Compiled, LaterWindow, Parts};
@@ -30,10 +31,11 @@ pub(crate) fn open(exec: &Executor<'_>, plan: &Plan, window: &Window, scope: &Sc
         let parts = parts.get_or_init(|| Parts::new(exec.ctx, &compiled));
         pipeline.run(exec.context(), plan.id, parts)?.iter_mut().try_for_each(|gathered| parts.flush(gathered))
     };
-    let is_direct =
-        exec.leaves.is_none() && exec.inline.is_none() && !exec.ctx.settings.no_fast_paths && !window.partition_by.is_empty();
+    let is_direct = exec.leaves.is_none() && exec.inline.is_none() && !window.partition_by.is_empty();
     match &window.input.node {
-        Node::Exchange { input, kind: ExchangeKind::Gather } if is_direct && input.rows >= DIRECT_ROWS => {
+        Node::Exchange { input, kind: ExchangeKind::Gather }
+            if is_direct && input.rows >= DIRECT_ROWS && exec.ctx.settings.uses(FastPath::DirectWindowInput) =>
+        {
             exec.fragments(input, |scope| feed(input, scope, true))?;
             exec.recorder.note(window.input.id, "streamed into the window".into());
         }

@@ -61,13 +61,12 @@ impl Builder<'_> {
 }
 
 impl RowProgram {
-    /// `None` if the query does more than filter and project one table, or fast paths are disabled.
+    /// `None` if the query does more than filter and project one table.
     ///
     /// # Errors
     /// If an expression cannot be compiled.
     pub fn compile(query: &Query, context: &QueryContext) -> Result<Option<RowProgram>> {
-        let program = if context.settings.no_fast_paths { None } else { RowProgram::shared(query, context)? };
-        Ok(program.map(|program| RowProgram { budget: context.budget(), ..program }))
+        Ok(RowProgram::shared(query, context)?.map(|program| RowProgram { budget: context.budget(), ..program }))
     }
 
     /// Whether a query only filters and projects one table.

@@ -8,7 +8,7 @@ use crate::{Catalog, CatalogEntry};
 pub(crate) const MAX_VIEW_DEPTH: u32 = 32;
 
 /// Where names are looked up.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum SearchPath {
     /// In a statement or a temporary view.
     Session,

@@ -7,6 +7,7 @@ use stoa_columnstore::{RowNames, TableDef};
 use stoa_engine::internal::{SmallOutcome, SmallRun, SmallSource};
 use stoa_engine::{Result, conform};
 use stoa_exec::FoundResult;
+use stoa_exec::internal::FastPath;
 use stoa_exec::internal::{ParameterValues, PreparedQuery};
 use stoa_exec::write::{IdRange, RowProgram, WriteCounts};
 use stoa_plan::internal::has_volatile_calls;
@@ -75,7 +76,7 @@ struct Share {
 pub(super) fn write(transaction: &mut ClusterTransaction, run: &SmallRun<'_>) -> Result<Option<SmallOutcome>> {
     transaction.usable()?;
     let (def, settings) = (transaction.def(run.table)?, transaction.shared.settings.clone());
-    if !transaction.participants.has_direct_calls() || settings.no_fast_paths {
+    if !transaction.participants.has_direct_calls() || !settings.uses(FastPath::SmallWrite) {
         return Ok(None);
     }
     match run.source {

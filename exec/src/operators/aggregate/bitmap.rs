@@ -57,7 +57,7 @@ mod tests {
     #[test]
     fn a_bitmap_has_the_keys_of_a_hash_table() {
         let types = [(DataType::Utf8, Bounds::default()), (DataType::Int32, Bounds { range: Some((-50, 100_000)) })];
-        let choice = Choice { dense_bits: 20, pack: true, hash_zero: false, strings: vec![], cancel: CancelToken::default() };
+        let choice = Choice::new(20, &CancelToken::default());
         let (mut reference, mut groups) = (Groups::wide(&types, &choice), Groups::new(&types, choice).unwrap());
         let entries: ArrayRef = Arc::new((0..30).map(|n| (n != 1).then(|| format!("{n:n$}"))).collect::<StringViewArray>());
         for batch in 0..8 {
@@ -84,7 +84,7 @@ mod tests {
     #[test]
     fn a_large_bitmap_needs_many_keys_and_enough_memory() {
         let types = [(DataType::Int32, Bounds { range: Some((0, 8_000_000)) })];
-        let choice = Choice { dense_bits: 20, pack: true, hash_zero: false, strings: vec![], cancel: CancelToken::default() };
+        let choice = Choice::new(20, &CancelToken::default());
         for (distinct, most_bytes, has_bitmap) in [(5, usize::MAX, false), (1000, 64 << 10, false), (1000, 1 << 20, true)] {
             let keys: [ArrayRef; 1] = [Arc::new(Int32Array::from_iter_values((0..4096).rev().map(|row| row % distinct * 7919)))];
             let mut groups = Groups::new(&types, choice.clone()).unwrap();

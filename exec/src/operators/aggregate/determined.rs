@@ -114,13 +114,13 @@ mod tests {
     #[test]
     fn groups_by_integers_are_groups_by_rows() {
         for violation in [None, Some(0), Some(7)] {
-            let choice = Choice { dense_bits: 8, pack: true, hash_zero: false, strings: vec![], cancel: CancelToken::default() };
+            let choice = Choice::new(8, &CancelToken::default());
             let small = Bounds { range: Some((0, 1000)) };
             let keys = [(DataType::Utf8, Bounds::default()), (DataType::Int64, small)];
             let keys: Vec<_> = keys.iter().copied().chain([(DataType::Utf8, Bounds::default()); 3]).collect();
             let mut groups = Groups::new(&keys, choice.clone()).unwrap();
             assert!(groups.leading().is_some());
-            let mut reference = Groups::new(&keys, Choice { pack: false, ..choice }).unwrap();
+            let mut reference = Groups::new(&keys, Choice::plain(&choice.cancel)).unwrap();
             for batch in 0..10 {
                 let rows: Vec<i64> = (0..100).map(|i| (i * 37 + batch * 11) % 90).collect();
                 let strings = |violate: bool| -> ArrayRef {

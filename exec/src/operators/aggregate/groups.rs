@@ -17,7 +17,8 @@ use super::wide::WideGroups;
 use crate::batch::codes::is_coded;
 use crate::batch::columns::{distinct_bytes, gather};
 use crate::context::PIECE;
-use crate::{Batch, Bounds, CancelToken, Error, Result};
+use crate::context::fast_paths::FastPath;
+use crate::{Batch, Bounds, CancelToken, Error, Result, Settings};
 
 /// Rows with codes, for each group, after which keys are packed again.
 const CODED_ROWS_A_GROUP: usize = 8;
@@ -51,9 +52,7 @@ enum Kind {
 pub(crate) struct Choice {
     /// Most bits of packed keys for a direct array.
     pub(crate) dense_bits: u32,
-    /// Whether keys may be packed at all.
-    pub(crate) pack: bool,
-    pub(crate) hash_zero: bool,
+    pub(crate) settings: Settings,
     /// By position: strings that are worth a number, which is the same for all workers.
     pub(crate) strings: Vec<Option<Arc<StringNumbers>>>,
     /// Looked at within work on many groups.
@@ -61,6 +60,16 @@ pub(crate) struct Choice {
 }
 
 impl Choice {
+    /// With the default settings.
+    pub(crate) fn new(dense_bits: u32, cancel: &CancelToken) -> Choice {
+        Choice { dense_bits, settings: Settings::default(), strings: vec![], cancel: cancel.clone() }
+    }
+
+    /// Without fast paths.
+    pub(super) fn plain(cancel: &CancelToken) -> Choice {
+        Choice { settings: Settings { no_fast_paths: true, ..Settings::default() }, ..Choice::new(0, cancel) }
+    }
+
     /// Whether all strings among the keys have numbers.
     fn numbers_all(&self, keys: &[(DataType, Bounds)]) -> bool {
         let numbered = |at: usize| self.strings.get(at).is_some_and(Option::is_some);
@@ -75,11 +84,13 @@ impl Groups {
 
     /// Groups that pack keys by `narrow`er bounds. Encoded keys have the format of `keys`.
     pub(super) fn within(keys: &[(DataType, Bounds)], narrow: &[(DataType, Bounds)], choice: Choice) -> Groups {
-        let packed = if choice.pack { PackedGroups::new(narrow, &choice) } else { None };
-        let kind = match packed {
+        let uses = |path| choice.settings.uses(path);
+        let kind = match PackedGroups::new(narrow, &choice) {
             _ if keys.is_empty() => Kind::One,
-            Some(packed) => Kind::Packed(Box::new(packed)),
-            None => match DeterminedGroups::new(narrow, &choice).filter(|_| choice.pack && !choice.numbers_all(keys)) {
+            Some(packed) if uses(FastPath::PackedGroupKeys) => Kind::Packed(Box::new(packed)),
+            _ => match DeterminedGroups::new(narrow, &choice)
+                .filter(|_| !choice.numbers_all(keys) && uses(FastPath::DeterminedKeys))
+            {
                 Some(determined) => Kind::Determined(Box::new(determined)),
                 None => Kind::Wide(Box::new(WideGroups::new(keys, &choice))),
             },
@@ -95,7 +106,7 @@ impl Groups {
 
     /// One group without keys.
     pub(crate) fn one() -> Groups {
-        let choice = Choice { dense_bits: 0, pack: false, hash_zero: false, strings: vec![], cancel: CancelToken::default() };
+        let choice = Choice::plain(&CancelToken::default());
         Groups { types: vec![], kind: Kind::One, by_row: None, seen: SeenCodes::default(), coded_rows: None, choice }
     }
 
@@ -188,7 +199,11 @@ impl Groups {
 
     /// Adds the keys of rows that do not need their groups. A bitmap of up to `bitmap_bytes` may replace the hash table.
     pub(crate) fn insert(&mut self, keys: &[ArrayRef], rows: usize, bitmap_bytes: usize) -> Result<()> {
-        let new = if self.choice.pack { self.seen.new_rows(keys) } else { None };
+        let new = if keys.iter().all(|key| is_coded(key)) && self.choice.settings.uses(FastPath::SeenCodes) {
+            self.seen.new_rows(keys)
+        } else {
+            None
+        };
         let of_new = new.as_ref().map(|new| keys.iter().map(|key| gather(key, new)).collect::<Result<Vec<_>>>()).transpose()?;
         let (keys, rows) = of_new.as_ref().map_or((keys, rows), |keys| (&keys[..], keys[0].len()));
         for piece in self.choice.cancel.clone().pieces(rows) {
@@ -266,7 +281,10 @@ impl Groups {
     }
 
     fn assign_piece(&mut self, keys: &[ArrayRef], rows: usize, ids: &mut Vec<u32>) -> Result<()> {
-        if self.choice.pack && share_rows(keys) && !self.by_row.as_ref().is_some_and(|groups| groups.is_useless()) {
+        if share_rows(keys)
+            && !self.by_row.as_ref().is_some_and(|groups| groups.is_useless())
+            && self.choice.settings.uses(FastPath::BuildRowGroups)
+        {
             let known = self.by_row.take().filter(|groups| groups.has(keys));
             let groups = known.or_else(|| RowGroups::new(keys, &self.types, &self.choice).map(Box::new));
             if let Some(mut groups) = groups
@@ -373,7 +391,7 @@ mod tests {
         let entries: ArrayRef = Arc::new(entries.collect::<StringViewArray>());
         let types = [(DataType::Utf8, Bounds::default()), (DataType::UInt32, Bounds { range: Some((0, 2)) })];
         for dense_bits in [0, 20] {
-            let choice = Choice { dense_bits, pack: true, hash_zero: false, strings: vec![], cancel: CancelToken::default() };
+            let choice = Choice::new(dense_bits, &CancelToken::default());
             let (mut reference, mut groups) = (Groups::wide(&types, &choice), Groups::new(&types, choice).unwrap());
             for (batch, has_codes) in (0..).zip([false, true, true, false, false, true]) {
                 let codes: UInt32Array = (0..1000).map(|row| (row % 11 > 0).then_some(row * 7 % (10 + 2 * batch))).collect();
@@ -391,7 +409,7 @@ mod tests {
     #[test]
     fn a_large_array_waits_for_enough_rows() {
         let types = [(DataType::UInt32, Bounds { range: Some((0, 1_000_000)) })];
-        let choice = Choice { dense_bits: 20, pack: true, hash_zero: false, strings: vec![], cancel: CancelToken::default() };
+        let choice = Choice::new(20, &CancelToken::default());
         let (mut reference, mut groups) = (Groups::wide(&types, &choice), Groups::new(&types, choice).unwrap());
         for batch in 0..6 {
             let key = UInt32Array::from_iter_values((0..1000).map(|row| (batch * 500 + row) * 7919 % 1_000_000));
@@ -411,8 +429,7 @@ mod tests {
         let floats: ArrayRef =
             Arc::new(Float32Array::from(vec![Some(-0.0), Some(0.0), Some(f32::NAN), None, Some(nan), Some(1.5)]));
         for (ty, key) in [(DataType::Float64, doubles), (DataType::Float32, floats)] {
-            for pack in [true, false] {
-                let choice = Choice { dense_bits: 20, pack, hash_zero: false, strings: vec![], cancel: CancelToken::default() };
+            for choice in [Choice::new(20, &CancelToken::default()), Choice::plain(&CancelToken::default())] {
                 let mut groups = Groups::new(&[(ty, Bounds::default())], choice).unwrap();
                 let mut ids = vec![];
                 groups.assign(std::slice::from_ref(&key), 6, &mut ids).unwrap();

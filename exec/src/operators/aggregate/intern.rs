@@ -107,7 +107,10 @@ mod tests {
     fn strings_do_not_keep_their_dictionaries_alive() {
         let text = |n: u32| if n.is_multiple_of(3) { n.to_string() } else { format!("a string too long for a view {n}") };
         for hash_zero in [false, true] {
-            let choice = Choice { dense_bits: 20, pack: true, hash_zero, strings: vec![], cancel: CancelToken::default() };
+            let choice = Choice {
+                settings: crate::Settings { hash_zero, ..Default::default() },
+                ..Choice::new(20, &CancelToken::default())
+            };
             let (mut interner, mut buffers) = (Interner::new(&choice), Vec::new());
             for first in (0..240u32).step_by(3) {
                 let entries = StringViewArray::from_iter_values((first..first + 20).map(text));

@@ -22,6 +22,7 @@ use super::waiting::EncodedRows;
 use super::{GroupedAggregation, MOST_DENSE_BITS};
 use crate::batch::columns::gather_batch;
 use crate::context::disk::Stored;
+use crate::context::fast_paths::FastPath;
 use crate::operators::radix::{PARTS, Share, part_of};
 use crate::{Batch, Error, Result};
 
@@ -125,11 +126,14 @@ fn merged(plan: &Arc<GroupedAggregation>, mut states: Vec<AggregateState>) -> Re
         let split = states.par_iter_mut().map(AggregateState::split_to_parts).collect::<Result<Vec<_>>>()?;
         return Ok(Merged::Parts(MergedParts::new(states, Cut::Waiting(split, waiting))));
     }
+    let uses = |path| plan.choice.settings.uses(path);
     states.sort_by_key(|s| std::cmp::Reverse(s.groups()));
     let total: usize = states.iter().map(AggregateState::groups).sum();
     // Numbers are cheap to copy, and in parts their final values stay in the cache.
     let gains = states.len() > 1 || states.iter().flat_map(|state| &state.slots).all(|slot| slot.can_append(slot));
-    if let Some(runs) = (total >= PARALLEL && gains && !plan.serialize_states).then(|| ordered::parts(&states)).flatten() {
+    if let Some(runs) = (total >= PARALLEL && gains && !plan.serialize_states).then(|| ordered::parts(&states)).flatten()
+        && uses(FastPath::OrderedMerge)
+    {
         states.par_iter_mut().try_for_each(|state| state.slots.iter_mut().try_for_each(Slot::prepare_parts))?;
         return Ok(Merged::Parts(MergedParts::new(states, Cut::Ordered(runs))));
     }
@@ -148,11 +152,11 @@ fn merged(plan: &Arc<GroupedAggregation>, mut states: Vec<AggregateState>) -> Re
         }
         return Ok(whole(all));
     }
-    if are_merged_in_place(&states) {
+    if are_merged_in_place(&states) && uses(FastPath::ArrayMerge) {
         let all = states.into_par_iter().map(Ok).try_reduce_with(|mut all, state| all.merge(state).map(|()| all));
         return Ok(whole(all.transpose()?.unwrap_or_else(|| plan.new_state())));
     }
-    if states.iter().any(|state| state.groups.leading().is_none()) {
+    if states.iter().any(|state| state.groups.leading().is_none()) || !uses(FastPath::DeterminedMerge) {
         let split = states.par_iter_mut().map(AggregateState::split_to_parts).collect::<Result<Vec<_>>>()?;
         return Ok(Merged::Parts(MergedParts::new(states, Cut::Hashed(split))));
     }
@@ -225,7 +229,7 @@ impl AggregateState {
         self.slots.iter_mut().try_for_each(Slot::prepare_parts)?;
         let keys = self.groups.keys()?;
         let hashed: Vec<ArrayRef> = self.groups.leading().unwrap_or_default().iter().map(|i| keys[*i].clone()).collect();
-        let hash_zero = self.plan.choice.hash_zero;
+        let hash_zero = self.plan.choice.settings.hash_zero;
         let hashes = if hash_zero { vec![0; self.groups.len()] } else { hash_columns(&hashed, self.groups.len())? };
         let mut lists = vec![Vec::new(); parts];
         self.plan.choice.cancel.check()?;

@@ -87,6 +87,7 @@ pub(crate) use room::FEW;
 pub use state::AggregateState;
 pub(crate) use texts::Views;
 
+use crate::context::fast_paths::FastPath;
 use crate::expression::Parameters;
 use crate::{Bounds, CancelToken, Error, Layout, QueryContext, Result};
 
@@ -169,11 +170,9 @@ impl GroupedAggregation {
         // A local aggregation hands on its groups before they are many.
         let rows = if aggregate.phase == Phase::Local { 0.0 } else { rows };
         let worth = (rows * 4.0).max(1.0).log2() as u32;
-        let dense_bits = if ctx.settings.no_fast_paths { 0 } else { worth.clamp(DENSE_BITS, MOST_DENSE_BITS) };
         let choice = Choice {
-            dense_bits,
-            pack: !ctx.settings.no_fast_paths,
-            hash_zero: ctx.settings.hash_zero,
+            dense_bits: worth.clamp(DENSE_BITS, MOST_DENSE_BITS),
+            settings: ctx.settings.clone(),
             strings: numbered_strings(aggregate, input, &ctx.cancel),
             cancel: ctx.cancel.clone(),
         };
@@ -183,7 +182,7 @@ impl GroupedAggregation {
         let list = |at| DistinctList::new(at, &calls, (&keys, input), &choice, vector_size);
         let plan = Arc::new(GroupedAggregation {
             lists: (0..calls.lists.len()).map(list).collect(),
-            format: KeyFormat::with_numbers(&keys, &choice.strings, choice.hash_zero),
+            format: KeyFormat::with_numbers(&keys, &choice.strings, choice.settings.hash_zero),
             input_types,
             calls,
             keys,
@@ -206,7 +205,7 @@ impl GroupedAggregation {
         Arc::new(GroupedAggregation {
             calls: Calls::default(),
             lists: vec![],
-            format: KeyFormat::with_numbers(&keys, &choice.strings, choice.hash_zero),
+            format: KeyFormat::with_numbers(&keys, &choice.strings, choice.settings.hash_zero),
             input_types: vec![],
             keys,
             sets: vec![],
@@ -224,9 +223,9 @@ impl GroupedAggregation {
     /// Whether counts only decide which results are NULL, so that [`slot::Slot::Present`] can stand in for them.
     fn counts_only_presence(&self) -> bool {
         use AggregateFunction::{BoolAnd, BoolOr, Max, Min, Sum};
-        self.choice.pack
-            && !self.keys.is_empty()
+        !self.keys.is_empty()
             && self.functions.iter().all(|call| matches!(call, Sum | Min | Max | BoolAnd | BoolOr))
+            && self.choice.settings.uses(FastPath::PresenceCounts)
     }
 
     /// An empty state.

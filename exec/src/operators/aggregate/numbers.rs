@@ -41,7 +41,7 @@ const REMEMBERED: usize = 4;
 
 impl StringNumbers {
     pub(crate) fn new(cancel: &CancelToken) -> StringNumbers {
-        let choice = Choice { dense_bits: 0, pack: false, hash_zero: false, strings: vec![], cancel: cancel.clone() };
+        let choice = Choice::plain(cancel);
         let strings = WideGroups::new(&[(DataType::Utf8, Bounds::default())], &choice);
         StringNumbers(Mutex::new(Known { strings, dictionaries: vec![], column: None }))
     }
@@ -116,7 +116,7 @@ mod tests {
             (!n.is_multiple_of(7))
                 .then(|| if n.is_multiple_of(2) { format!("s{n}") } else { format!("a string longer than a view {n}") })
         };
-        let plain = Choice { dense_bits: 0, pack: false, hash_zero: false, strings: vec![], cancel: CancelToken::default() };
+        let plain = Choice::plain(&CancelToken::default());
         let numbers = || Some(Arc::new(StringNumbers::new(&CancelToken::default())));
         let numbered = Choice { strings: vec![numbers(), None, numbers()], ..plain.clone() };
         let types = [DataType::Utf8, DataType::Int64, DataType::Utf8].map(|ty| (ty, Bounds::default()));

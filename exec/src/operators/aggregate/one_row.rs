@@ -111,7 +111,7 @@ fn most_frequent(
     let groups_of = Bounds { range: Some((0, groups as i128)) };
     let types = [(DataType::UInt32, groups_of), (call.arg_types[call.arg_types.len() - keys.len()], Bounds::default())];
     let dense_bits = (ids.len() * 4).max(1).ilog2();
-    let choice = Choice { dense_bits, pack: true, hash_zero: false, strings: vec![], cancel: cancel.clone() };
+    let choice = Choice::new(dense_bits, cancel);
     let mut pairs = Groups::new(&types, choice)?;
     let mut pair_of = Vec::new();
     pairs.assign(&[Arc::new(UInt32Array::from(ids.to_vec())), keys[0].clone()], ids.len(), &mut pair_of)?;

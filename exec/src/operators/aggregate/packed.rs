@@ -21,8 +21,9 @@ use super::ordered::Ascending;
 use super::parts::CHEAP_BITS;
 use super::runs::{append, has_runs};
 use super::table::{FREE, GroupTable, without_group};
+use crate::context::fast_paths::FastPath;
 use crate::expression::bounds;
-use crate::{CancelToken, Result};
+use crate::{CancelToken, Result, Settings};
 
 /// How one key takes part in the code: `(value - base + 1) << shift`, 0 for NULL.
 #[derive(Debug)]
@@ -43,7 +44,7 @@ pub(crate) struct PackedGroups {
     index: Index,
     /// Is there as long as the codes came in order: the index has none of them then.
     ascending: Option<Ascending>,
-    hash_zero: bool,
+    settings: Settings,
     /// Largest number of bits for which the index is a direct array.
     dense_bits: u32,
     /// The number of codes looked up so far.
@@ -106,7 +107,7 @@ impl PackedGroups {
             codes: vec![],
             index: Index::Dense(vec![]),
             ascending: None,
-            hash_zero: choice.hash_zero,
+            settings: choice.settings.clone(),
             dense_bits: choice.dense_bits,
             rows: 0,
             needs_groups: false,
@@ -114,7 +115,9 @@ impl PackedGroups {
             cancel: choice.cancel.clone(),
         };
         groups.reindex();
-        groups.ascending = groups.parts.iter().all(|part| part.strings.is_none()).then(Ascending::default);
+        let may_ascend =
+            groups.parts.iter().all(|part| part.strings.is_none()) && choice.settings.uses(FastPath::AscendingGroups);
+        groups.ascending = may_ascend.then(Ascending::default);
         Some(groups)
     }
 
@@ -132,6 +135,9 @@ impl PackedGroups {
 
     /// String keys are often correlated, so a large array over them would be mostly empty. They may also outgrow it.
     fn most_array_bits(&self) -> u32 {
+        if !self.settings.uses(FastPath::GroupArray) {
+            return 0;
+        }
         let has_strings = self.parts.iter().any(|part| part.strings.is_some());
         if has_strings { self.dense_bits.saturating_sub(2).min(CHEAP_BITS) } else { self.dense_bits }
     }
@@ -151,7 +157,10 @@ impl PackedGroups {
         } else {
             self.codes.len().saturating_mul(BITMAP_BYTES_PER_KEY).min(most_bytes)
         };
-        BITMAP_BITS.contains(&bits) && bits <= self.dense_bits + 3 && (1 << bits) / 8 <= paid
+        BITMAP_BITS.contains(&bits)
+            && bits <= self.dense_bits + 3
+            && (1 << bits) / 8 <= paid
+            && self.settings.uses(FastPath::GroupBitmap)
     }
 
     /// The bits of the direct array over integers and few strings that these groups have, or will have after more rows.
@@ -202,7 +211,7 @@ impl PackedGroups {
     /// The group of every row. `false` if the keys no longer fit 64 bits, or a string key is not dictionary encoded: nothing was added
     /// then.
     pub(crate) fn assign(&mut self, keys: &[ArrayRef], rows: usize, ids: &mut Vec<u32>) -> Result<bool> {
-        let by_entries = self.entries.enter(keys, rows);
+        let by_entries = self.entries.enter(keys, rows) && self.settings.uses(FastPath::DictionaryGroups);
         if by_entries && self.entries.assign(keys, ids) {
             return Ok(true);
         }
@@ -280,7 +289,9 @@ impl PackedGroups {
             }
             Index::Dense(map) => dense(map, bits, &mut self.codes, codes, ids),
             Index::Hash(table) => {
-                let hash = |codes: &[u64]| if self.hash_zero { vec![0; codes.len()] } else { hash_words(&[codes], codes.len()) };
+                let hash = |codes: &[u64]| {
+                    if self.settings.hash_zero { vec![0; codes.len()] } else { hash_words(&[codes], codes.len()) }
+                };
                 let mut assign = |codes: &[u64], ids: &mut [u32]| -> Result<()> {
                     for (codes, ids) in codes.chunks(HASHED).zip(ids.chunks_mut(HASHED)) {
                         table.reserve((self.codes.len(), codes.len()), &|groups| hash(&self.codes[groups]), &self.cancel)?;
@@ -288,7 +299,7 @@ impl PackedGroups {
                     }
                     Ok(())
                 };
-                if !has_runs(codes) {
+                if !has_runs(codes) || !self.settings.uses(FastPath::PackedKeyRuns) {
                     return assign(codes, ids);
                 }
                 let mut runs = vec![];

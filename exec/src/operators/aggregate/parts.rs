@@ -18,6 +18,7 @@ use super::route::{CACHED, Route};
 use super::slot::Slot;
 use super::waiting::EncodedRows;
 use crate::context::disk::Stored;
+use crate::context::fast_paths::FastPath;
 use crate::operators::radix::{PARTS, Ranks, Scatter, Share, store_by_part};
 use crate::{Batch, QueryContext, Reservation, Result};
 
@@ -56,7 +57,11 @@ impl RadixPartition {
     pub(super) fn in_shares(&self, groups: usize, plan: &GroupedAggregation, ctx: &QueryContext) -> Result<Option<Shares>> {
         let mut memory = ctx.memory.reserve("an aggregation");
         let is_stored = !self.stored_rows.is_empty() || !self.stored_groups.is_empty();
-        if groups <= 2 * CACHED || is_stored || !matches!(ctx.hold(&mut memory, 2 * self.bytes), Ok(true)) {
+        if groups <= 2 * CACHED
+            || is_stored
+            || !ctx.settings.uses(FastPath::SecondRadixPass)
+            || !matches!(ctx.hold(&mut memory, 2 * self.bytes), Ok(true))
+        {
             return Ok(None);
         }
         let bits = if groups <= 8 * CACHED { 4 } else { PARTS.ilog2() };
@@ -135,6 +140,7 @@ impl Overflow {
             || groups.has_array_of(if collects { CACHED.ilog2() } else { CHEAP_BITS })
             || groups.ascending().is_some();
         self.route.grouped(rows, groups.len(), is_cheap || !self.able);
+        self.route.to_parts = self.route.to_parts && self.parts.ctx.settings.uses(FastPath::RadixAggregation);
         self.route.to_parts |= self.able && self.parts.ctx.settings.spill;
     }
 

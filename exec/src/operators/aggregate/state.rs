@@ -22,6 +22,7 @@ use super::sums;
 use super::waiting::EncodedRows;
 use crate::batch::columns::gather;
 use crate::batch::selected::Kept;
+use crate::context::fast_paths::FastPath;
 use crate::{Batch, Error, Result};
 
 /// Rows that a call keeps at least before those that it will not pick are left out. So many stay in the cache.
@@ -144,6 +145,7 @@ impl AggregateState {
         // Without calls only the distinct keys matter. Repeats of a frequent one would hide that the others are mostly new.
         if let ([strings], [], []) = (keys, &self.slots[..], &self.lists[..])
             && let Some((others, _)) = without_repeats(strings)
+            && self.plan.choice.settings.uses(FastPath::SparseStrings)
         {
             let others = UInt32Array::from(others);
             return self.add_all(&[gather(strings, &others)?], others.len(), inputs);
@@ -171,7 +173,7 @@ impl AggregateState {
         }
         // Few groups are cheap to find, and their sums are taken together.
         let has_many = self.groups.len() * ROWS_A_GROUP > rows || self.is_ordered();
-        let runs = (self.plan.choice.pack && has_many).then(|| Runs::of(keys, rows)).flatten();
+        let runs = has_many.then(|| Runs::of(keys, rows)).flatten().filter(|_| self.plan.choice.settings.uses(FastPath::KeyRuns));
         let of_runs = runs.as_ref().map(|runs| runs.keys(keys)).transpose()?;
         let (keys, lookups) = of_runs.as_ref().map_or((keys, rows), |batch| (&batch.columns[..], batch.rows));
         if self.slots.is_empty() {
@@ -231,9 +233,10 @@ impl AggregateState {
         let one = self.groups.is_one();
         let count = self.groups.len();
         let mut filtered: Vec<Option<Vec<u32>>> = vec![None; inputs.masks.len()];
-        let (fast, expanded) = (self.plan.choice.pack, OnceCell::new());
+        let (settings, expanded) = (&self.plan.choice.settings, OnceCell::new());
         let of_rows = || runs.map_or(&self.ids, |runs| expanded.get_or_init(|| runs.expand(&self.ids)));
-        let (few, mut together) = (!one && fast && runs.is_none() && count * ROWS_A_GROUP <= rows, vec![]);
+        let (few, mut together) =
+            (!one && runs.is_none() && count * ROWS_A_GROUP <= rows && settings.uses(FastPath::CombinedSums), vec![]);
         for (slot, plan) in self.slots.iter_mut().zip(&self.plan.calls.slots) {
             if let Slot::Present(known) = slot
                 && plan.args.iter().all(|arg| inputs.computed[*arg].logical_null_count() == 0)
@@ -264,8 +267,8 @@ impl AggregateState {
                     Ids::Many(filtered[f].get_or_insert_with(kept))
                 }
             };
-            if fast
-                && let Slot::Moments(moments) = slot
+            if let Slot::Moments(moments) = slot
+                && settings.uses(FastPath::BatchedMoments)
                 && moments.update_batched(&ids, &args)
             {
                 continue;

@@ -16,7 +16,8 @@ use super::sparse::without_repeats;
 use super::table::GroupTable;
 use super::texts::{Texts, Views};
 use crate::batch::columns::gather;
-use crate::{Bounds, CancelToken, Result};
+use crate::context::fast_paths::FastPath;
+use crate::{Bounds, CancelToken, Result, Settings};
 
 /// The groups so far.
 #[derive(Debug)]
@@ -27,6 +28,7 @@ pub(crate) struct WideGroups {
     hashes: Vec<u64>,
     len: usize,
     table: GroupTable,
+    settings: Settings,
     cancel: CancelToken,
 }
 
@@ -37,9 +39,17 @@ const SPARE_KEYS: usize = 2048;
 
 impl WideGroups {
     pub(crate) fn new(keys: &[(DataType, Bounds)], choice: &Choice) -> WideGroups {
-        let format = KeyFormat::with_numbers(keys, &choice.strings, choice.hash_zero);
+        let format = KeyFormat::with_numbers(keys, &choice.strings, choice.settings.hash_zero);
         let (keys, cancel) = (format.store(), choice.cancel.clone());
-        WideGroups { keys, hashes: vec![], format, len: 0, table: GroupTable::default(), cancel }
+        WideGroups {
+            keys,
+            hashes: vec![],
+            format,
+            len: 0,
+            table: GroupTable::default(),
+            settings: choice.settings.clone(),
+            cancel,
+        }
     }
 
     /// The same groups, which copy new strings and so keep no buffer of a batch alive.
@@ -61,6 +71,7 @@ impl WideGroups {
     pub(crate) fn assign(&mut self, keys: &[ArrayRef], rows: usize, ids: &mut Vec<u32>) -> Result<()> {
         if let [strings] = keys
             && let Some((others, first)) = without_repeats(strings)
+            && self.settings.uses(FastPath::SparseStrings)
         {
             let (others, mut of_others) = (UInt32Array::from(others), vec![]);
             let encoded = self.format.encode(&[gather(strings, &others)?], others.len())?;

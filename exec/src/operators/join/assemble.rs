@@ -21,6 +21,7 @@ use super::pieces::{Pieces, map_tasks};
 use super::runtime_filter::{FilterKeys, MOST_BITS, drops_probe_rows, runtime_filters};
 use super::table::{Bits, JoinTable};
 use crate::batch::columns::{concat_arrays, distinct_bytes};
+use crate::context::fast_paths::FastPath;
 use crate::{Batch, Error, QueryContext, Reservation, Result};
 
 /// The columns of fewer rows stay in the cache without narrowing.
@@ -75,7 +76,7 @@ impl TablePlan {
             return Ok((JoinTable { frames, ..table? }, filters?));
         };
         let (all, keyed) =
-            both(rows, || self.concat(ctx, batches, false), || index_pieces(ctx, pieces, self.question(), join.is_some()));
+            both(rows, || self.concat(ctx, batches, false), || index_pieces(ctx, pieces, self.question(ctx), join.is_some()));
         let ((all, frames), (keyed, keys)) = (all?, keyed?);
         let filters = join.iter().flat_map(|join| &join.publishes).map(|(id, _)| (*id, FilterKeys::of_bitmap(&keys))).collect();
         Ok((JoinTable { frames, ..self.complete(ctx, all, keyed, reservation)? }, filters))
@@ -86,7 +87,7 @@ impl TablePlan {
         let [(at, _)] = self.keys[..] else { return None };
         let compares = self.comparison.is_some() && self.shape.first_match_only();
         let needs_column = compares || self.null_equals_null || self.marks_build || !self.alternatives.is_empty();
-        (!needs_column && !ctx.settings.no_fast_paths && !ctx.settings.hash_zero).then_some(at)
+        (!needs_column && !ctx.settings.hash_zero && ctx.settings.uses(FastPath::PiecewiseIndex)).then_some(at)
     }
 
     /// All rows as one batch, and the frames of its narrowed columns. Each input column is released as soon as it is copied.
@@ -95,7 +96,7 @@ impl TablePlan {
         let arrays = |at: usize| (at, batches.iter().map(|batch| batch.columns[at].clone()).collect());
         let columns: Vec<(usize, Vec<ArrayRef>)> = (0..self.columns.columns.len()).map(arrays).collect();
         drop(batches);
-        let narrows = rows >= NARROWED_ROWS && !self.has_residual && !ctx.settings.no_fast_paths;
+        let narrows = rows >= NARROWED_ROWS && !self.has_residual && ctx.settings.uses(FastPath::NarrowBuildColumns);
         let copy = |(at, arrays): (usize, Vec<ArrayRef>)| -> Result<(ArrayRef, Option<Frame>)> {
             ctx.cancel.check()?;
             let (column, is_key) = (&self.columns.columns[at], self.keys.iter().any(|(key, _)| *key == at));
@@ -128,10 +129,11 @@ impl TablePlan {
         self.keys.iter().map(|(_, ty)| *ty).collect()
     }
 
-    fn question(&self) -> Question<'static> {
+    fn question(&self, ctx: &QueryContext) -> Question<'static> {
+        let is_used = || ctx.settings.uses(FastPath::KeyOnlyIndex);
         match self.shape.build {
-            Fate::Drop if !self.has_residual && !self.shape.pairs => Question::Any,
-            Fate::Drop if !self.has_residual && self.kept == 0 => Question::Count,
+            Fate::Drop if !self.has_residual && !self.shape.pairs && is_used() => Question::Any,
+            Fate::Drop if !self.has_residual && self.kept == 0 && is_used() => Question::Count,
             _ => Question::Rows,
         }
     }
@@ -141,9 +143,8 @@ impl TablePlan {
         let comparison = self.comparison.filter(|_| self.shape.first_match_only());
         let values = comparison.and_then(|c| Some((c, integers(&rows.columns[c.build], false)?)));
         let question = match &values {
-            _ if ctx.settings.no_fast_paths => Question::Rows,
-            Some((comparison, values)) => Question::Compares(*comparison, values),
-            None => self.question(),
+            Some((comparison, values)) if ctx.settings.uses(FastPath::ExtremesIndex) => Question::Compares(*comparison, values),
+            _ => self.question(ctx),
         };
         Index::new(codes, slots, question, ctx)
     }
@@ -155,7 +156,7 @@ impl TablePlan {
             true => Alternatives::new(&self.alternatives, (&self.keys(&all), &self.key_types()), &all, ctx)?,
             false => None,
         };
-        let band = match self.band.as_ref().filter(|_| !ctx.settings.no_fast_paths && alternatives.is_none()) {
+        let band = match self.band.as_ref().filter(|_| alternatives.is_none() && ctx.settings.uses(FastPath::BandJoin)) {
             Some(values) => Band::new(&mut index, values, &all, &ctx.cancel)?,
             None => None,
         };
@@ -174,6 +175,7 @@ impl TablePlan {
             band,
             alternatives,
             ranks,
+            probes_directly: ctx.settings.uses(FastPath::UniqueProbe),
             exact_keys: None,
             null_keys,
             matched: Bits::new(if self.shape.build == Fate::Drop { 0 } else { all.rows }),

@@ -15,6 +15,7 @@ use stoa_kernels::{elementwise, mask};
 
 use super::keys::NO_CODE;
 use super::misses::MissFilter;
+use crate::context::fast_paths::FastPath;
 use crate::operators::aggregate::{KeyRows, Views};
 use crate::{CancelToken, QueryContext, Result};
 
@@ -57,7 +58,7 @@ impl KeyTable {
             constant: keys.words.iter().map(|word| word.iter().all(|value| *value == word[0])).collect(),
             rows: rows as usize,
             // Strings cost too much to hash again.
-            filter: MissFilter::new(if keys.texts.is_empty() && !hash_zero && !ctx.settings.no_fast_paths {
+            filter: MissFilter::new(if keys.texts.is_empty() && !hash_zero && ctx.settings.uses(FastPath::MissFilter) {
                 rows as usize
             } else {
                 0

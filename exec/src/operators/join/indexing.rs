@@ -13,6 +13,7 @@ use stoa_kernels::{elementwise, mask, prefetch};
 use super::index::{Index, Question};
 use super::members::Members;
 use super::pieces::{Pieces, map_tasks};
+use crate::context::fast_paths::FastPath;
 use crate::{CancelToken, QueryContext, Result};
 
 /// A dense array may have this many slots for each build row,
@@ -56,7 +57,8 @@ impl<'a> Indexer<'a> {
     /// Runs the first pass.
     pub fn new(pieces: Pieces, ctx: &'a QueryContext) -> Result<Indexer<'a>> {
         let (cancel, mut words) = (&ctx.cancel, vec![0u64; mask::words(pieces.slots)]);
-        let step = words.len().div_ceil(if ctx.settings.no_fast_paths { 1 } else { pieces.useful_ranges() }).max(1);
+        let ranges = Some(pieces.useful_ranges()).filter(|ranges| *ranges > 1 && ctx.settings.uses(FastPath::ParallelIndex));
+        let step = words.len().div_ceil(ranges.unwrap_or(1)).max(1);
         let tasks: Vec<(usize, &mut [u64])> = words.chunks_mut(step).enumerate().collect();
         let parts: Result<Vec<Part>> = map_tasks(tasks, pieces.rows, |(at, words)| -> Result<Part> {
             let (codes, mut rows) = (at * step * 64..pieces.slots.min((at + 1) * step * 64), 0);

@@ -22,6 +22,7 @@ use stoa_plan::DataType;
 
 use super::build::PARALLEL_ROWS;
 use super::hashed::KeyTable;
+use crate::context::fast_paths::FastPath;
 use crate::expression::same;
 use crate::operators::aggregate::{KeyFormat, KeyRows};
 use crate::{Bounds, Error, QueryContext, Result};
@@ -190,17 +191,17 @@ impl KeyForm {
         let hash_zero = ctx.settings.hash_zero;
         let most = probes.most_dense_codes(rows);
         let count = |parts: &[KeyCode]| parts.iter().map(|part| (part.largest() + 1) << part.shift).max().unwrap_or(1);
-        let is_fast = !ctx.settings.no_fast_paths && !hash_zero;
+        let uses = |path| !hash_zero && ctx.settings.uses(path);
         let ((keys, valid), form) = match packed_parts(columns, null_equals_null) {
-            Some(parts) if parts.is_empty() || count(&parts) <= most && is_fast => {
+            Some(parts) if parts.is_empty() || count(&parts) <= most && uses(FastPath::DenseJoinKeys) => {
                 let (codes, count) = (packed(&parts, columns, rows as usize)?, count(&parts) as usize);
                 return Ok((KeyForm::Dense(parts), codes, count));
             }
             Some(mut parts) => {
                 put_widest_highest(&mut parts);
                 let (mut codes, limit) = (packed(&parts, columns, rows as usize)?, count(&parts));
-                if is_fast
-                    && suit_buckets(&codes, limit)
+                if suit_buckets(&codes, limit)
+                    && uses(FastPath::BucketedJoinKeys)
                     && let Some(buckets) = super::bucketing::buckets(&codes, limit, &ctx.cancel)?
                 {
                     codes

@@ -9,6 +9,7 @@ use stoa_kernels::elementwise;
 use stoa_plan::DataType;
 
 use super::keys::integers;
+use crate::context::fast_paths::FastPath;
 use crate::expression::bounds;
 use crate::operators::aggregate::KeyFormat;
 use crate::operators::radix::PARTS;
@@ -36,7 +37,9 @@ impl Partitioning {
         let needed = bytes.saturating_mul(2 * threads) / ctx.memory.allowance().max(1);
         let parts = needed.max(2 * threads).clamp(FEWEST, PARTS).next_power_of_two();
         let range = match keys {
-            [(ty, known)] if !ctx.settings.no_fast_paths && !ctx.settings.hash_zero => bounds::effective(*known, *ty),
+            [(ty, known)] if ctx.settings.uses(FastPath::RangePartitionedJoin) && !ctx.settings.hash_zero => {
+                bounds::effective(*known, *ty)
+            }
             _ => None,
         };
         let is_dense =

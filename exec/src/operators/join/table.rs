@@ -17,6 +17,8 @@ use crate::{Reservation, Result};
 
 /// The build side of a join: its rows, and an index from keys to them.
 pub(crate) struct JoinTable {
+    /// Whether [`JoinTable::direct_pairs`] may be used.
+    pub probes_directly: bool,
     /// The columns that are read above the build or by the residual, contiguous.
     pub columns: Vec<ArrayRef>,
     /// The frame of each column that is stored as offsets; may be empty.

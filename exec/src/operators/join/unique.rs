@@ -24,6 +24,7 @@ const LEAST_REORDERED: usize = 2048;
 impl JoinTable {
     /// All pairs of a batch and the mask of their probe rows, if the table has one unique integer key.
     pub fn direct_pairs(&self, keys: &[ArrayRef]) -> Option<(Pairs, Vec<u64>)> {
+        self.probes_directly.then_some(())?;
         let (KeyForm::Dense(parts), Index::Identity(_) | Index::DenseUnique(_)) = (&self.form, &self.index) else { return None };
         let ([KeyCode { min, null: None, .. }], [column]) = (&parts[..], keys) else { return None };
         let mut rows = match column.as_primitive_opt::<Int32Type>() {

@@ -9,6 +9,7 @@ use stoa_plan::{Collation, Expr, ScanColumn};
 use super::ScanInput;
 use super::predicates::ScanPredicate;
 use crate::Result;
+use crate::context::fast_paths::FastPath;
 use crate::expression::{Collated, intersect};
 
 impl ScanPredicate {
@@ -21,7 +22,9 @@ impl ScanInput<'_> {
     /// Adds a conjunct on one column, if it uses a collation. Returns whether the predicates decide it.
     pub(super) fn add_collated(&self, all: &mut Vec<ScanPredicate>, filter: &Expr, column: &ScanColumn) -> Result<bool> {
         let ordinal = column.ordinal as usize;
-        match Collated::of(filter, column, self.parameters, self.settings).filter(|_| !self.settings.no_fast_paths) {
+        match Collated::of(filter, column, self.parameters, self.settings)
+            .filter(|_| self.settings.uses(FastPath::CollatedPredicates))
+        {
             Some(Collated::Keys(collation, keys)) => self.add_keys(all, ordinal, collation, keys).map(|()| true),
             Some(Collated::Pattern(collation, pattern)) => {
                 if let Some(Predicate::Function(function)) = self.predicate(filter, column)? {

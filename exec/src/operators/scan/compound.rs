@@ -9,6 +9,7 @@ use stoa_plan::{BinaryOp, DataType, Expr, Scan, ScanColumn, UnaryOp};
 
 use super::piece::Pins;
 use super::{Paths, ScanInput, only_column};
+use crate::context::fast_paths::FastPath;
 use crate::expression::{in_sql_order, native_predicate};
 
 /// Each leaf is a pass over its column, so decoding once is faster for larger trees.
@@ -118,12 +119,13 @@ impl Compound {
     /// The tree of a conjunct that is not a single predicate.
     pub fn new(filter: &Expr, scan: &Scan, input: &ScanInput<'_>, paths: &Paths) -> Option<Compound> {
         let is_list = matches!(filter, Expr::InList { negated: false, .. });
-        if is_list || input.selective || input.settings.no_fast_paths || input.may_fail(filter) {
+        if is_list || input.selective || input.may_fail(filter) {
             return None;
         }
         let mut builder = Builder { scan, input, paths, nodes: MAX_NODES };
         let tree = builder.tree(filter, false).filter(|tree| !matches!(tree, Tree::Leaf(..)))?;
-        builder.column(filter).is_none_or(|column| !prefers_one_pass(&input.table, column)).then_some(tree)
+        let pays = builder.column(filter).is_none_or(|column| !prefers_one_pass(&input.table, column));
+        (pays && input.settings.uses(FastPath::CompoundPredicates)).then_some(tree)
     }
 
     /// Declines if a test would have to decode its columns.

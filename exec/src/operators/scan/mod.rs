@@ -37,6 +37,7 @@ use stoa_columnstore::predicate::TextFilter;
 use stoa_columnstore::{BLOCK_ROWS, Encoding, Predicate, Scanned, Table};
 use stoa_plan::{ColumnId, DataType, Expr, Field, NodeId, ROW_ADDRESS, Scan, ScanColumn};
 
+use crate::context::fast_paths::FastPath;
 use crate::context::profile::ScanCounters;
 use crate::expression::{Expression, Parameters, Templates, native_predicate, scan_predicate};
 use crate::operators::join::runtime_filter::FilterKeys;
@@ -199,10 +200,11 @@ impl ScanInput<'_> {
 
     /// The text filter of a predicate, or else of the conjunct that it came from.
     fn text(&self, predicate: &Predicate, filter: Option<&Expr>) -> Option<Arc<TextFilter>> {
-        if self.settings.no_fast_paths || self.selective {
+        if self.selective {
             return None;
         }
-        TextFilter::of(predicate).or_else(|| crate::expression::text_filter(filter?, self.parameters)).map(Arc::new)
+        let text = TextFilter::of(predicate).or_else(|| crate::expression::text_filter(filter?, self.parameters))?;
+        self.settings.uses(FastPath::TextFilters).then(|| Arc::new(text))
     }
 
     /// Adds the run-time filters that are worth their cost.
@@ -331,7 +333,7 @@ impl ScanSource {
         input.add_runtime_filters(scan, &mut predicates, &mut conditions);
         table.note_scan(&|key| conditions.hashes(table.def.key_columns(key)));
         predicates.sort_by_key(ScanPredicate::guess);
-        let conditions = if settings.no_fast_paths { KeyConditions::default() } else { conditions };
+        let conditions = if settings.uses(FastPath::IndexLookup) { conditions } else { KeyConditions::default() };
         let outputs: Vec<usize> = input.columns.iter().map(|column| column.ordinal as usize).collect();
         let indexes = IndexFilter::new(conditions, &table.def);
         let (segments, pruned) = input.segments(scan, &indexes);
@@ -357,8 +359,8 @@ impl ScanSource {
             max_workers: usize::MAX,
             selective: input.selective,
             may_tabulate: !input.selective
-                && !settings.no_fast_paths
-                && !scan.filters.iter().any(predicates::may_grow_with_value),
+                && !scan.filters.iter().any(predicates::may_grow_with_value)
+                && settings.uses(FastPath::PredicateTables),
             batch_rows: settings.vector_size.max(1),
         })
     }
@@ -373,7 +375,7 @@ impl ScanSource {
 
     /// The columns that it yields.
     pub fn layout(&self, input: &ScanInput<'_>) -> Layout {
-        let may_number = !input.selective && !input.settings.no_fast_paths;
+        let may_number = !input.selective && input.settings.uses(FastPath::StringNumbers);
         let column = |column: &&ScanColumn| {
             if let Some(path) = self.paths.get(column.ordinal as usize) {
                 // Reading the segments reports the error.

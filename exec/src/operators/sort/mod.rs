@@ -28,11 +28,12 @@ use stoa_plan::{BinaryOp, DataType};
 
 use crate::batch::canonical;
 use crate::batch::columns::{concat_batches, concat_column, distinct_bytes, filter_batch, gather_batch};
+use crate::context::fast_paths::FastPath;
 use crate::context::profile::LocalCounts;
 use crate::expression::{Evaluated, bounds, compare};
 use crate::operators::sink::{Collected, Sink};
 use crate::operators::threshold::Threshold;
-use crate::{Batch, CancelToken, Error, Layout, QueryContext, Reservation, Result};
+use crate::{Batch, CancelToken, Error, Layout, QueryContext, Reservation, Result, Settings};
 use cutoff::Cutoff;
 use merge::SortedRuns;
 use order::{OrderKeys, Prefixed};
@@ -77,9 +78,8 @@ impl Unsorted {
         let columns = order.keys.iter().map(|(at, ty)| concat_column(&batches, *at, *ty)).collect::<Result<Vec<_>>>()?;
         let rows = batches.iter().map(|batch| batch.rows).sum();
         // A merge with runs on disk needs all rows, in the row format.
-        let is_fast = order.fast_paths && stored.is_empty();
-        let keys = order.keys_of(columns, rows, is_fast, cancel)?;
-        let (runs, dropped) = match is_fast && parts.len() == 1 {
+        let keys = order.keys_of(columns, rows, stored.is_empty(), cancel)?;
+        let (runs, dropped) = match stored.is_empty() && parts.len() == 1 && order.settings.uses(FastPath::SortedPage) {
             true => SortedRuns::around(keys, page, cancel)?,
             false => (SortedRuns::new(keys, &parts, cancel)?, 0),
         };
@@ -171,7 +171,7 @@ pub(crate) struct Order {
     /// How each key sorts.
     options: Vec<SortOptions>,
     converter: RowConverter,
-    fast_paths: bool,
+    settings: Settings,
     pub layout: Layout,
 }
 
@@ -186,7 +186,7 @@ impl Order {
     ) -> Result<Order> {
         let fields = keys.iter().zip(options).map(|((_, ty), options)| SortField::new_with_options(ty.to_arrow(), *options));
         let converter = RowConverter::new(fields.collect())?;
-        Ok(Order { payload, keys, options: options.to_vec(), converter, fast_paths: !ctx.settings.no_fast_paths, layout })
+        Ok(Order { payload, keys, options: options.to_vec(), converter, settings: ctx.settings.clone(), layout })
     }
 
     /// The keys of a batch in a form whose bytes compare as the keys do.
@@ -196,7 +196,7 @@ impl Order {
 
     /// The keys of a batch, for comparisons within it.
     fn local_keys(&self, batch: &Batch, cancel: &CancelToken) -> Result<OrderKeys> {
-        self.keys_of(self.key_columns(batch), batch.rows, self.fast_paths, cancel)
+        self.keys_of(self.key_columns(batch), batch.rows, true, cancel)
     }
 
     fn key_columns(&self, batch: &Batch) -> Vec<ArrayRef> {
@@ -204,7 +204,10 @@ impl Order {
     }
 
     fn keys_of(&self, columns: Vec<ArrayRef>, rows: usize, may_pack: bool, cancel: &CancelToken) -> Result<OrderKeys> {
-        if may_pack && let Some(keys) = OrderKeys::packed(&columns, &self.options, rows, cancel)? {
+        if may_pack
+            && self.settings.uses(FastPath::PackedSortKeys)
+            && let Some(keys) = OrderKeys::packed(&columns, &self.options, rows, cancel)?
+        {
             return Ok(keys);
         }
         let columns = columns.into_iter().zip(&self.keys).map(|(column, (_, ty))| canonical(&column, *ty));

@@ -11,6 +11,7 @@ use rayon::prelude::*;
 use super::compiled::Compiled;
 use super::number;
 use crate::batch::canonical;
+use crate::context::fast_paths::FastPath;
 use crate::operators::aggregate::{Choice, Groups, grouped};
 use crate::operators::sort::order::{OrderKeys, Prefixed};
 use crate::operators::sort::radix;
@@ -48,7 +49,7 @@ pub(super) fn arrange(compiled: &Compiled, rows: &Batch, ctx: &QueryContext) -> 
     let keys = (!compiled.order_by.is_empty()).then(|| local_keys(compiled, rows, ctx)).transpose()?;
     if let (Some((ids, count)), Some(keys), Some(first)) = (&ids, &keys, compiled.first)
         && first.rank == 1
-        && !ctx.settings.no_fast_paths
+        && ctx.settings.uses(FastPath::FirstRank)
     {
         let (order, partitions) = first_rank(first.by, ids, *count, keys, &ctx.cancel)?;
         return Ok((Some(order.into()), Arranged { peers: partitions.clone(), partitions }));
@@ -140,7 +141,7 @@ fn partition_ids(compiled: &Compiled, rows: &Batch, cancel: &CancelToken) -> Res
     let types: Vec<_> = compiled.partition_by.iter().map(|at| (columns[*at].field.ty, columns[*at].bounds)).collect();
     let keys: Vec<ArrayRef> = compiled.partition_by.iter().map(|at| rows.columns[*at].clone()).collect();
     let dense_bits = (rows.rows * 4).max(1).ilog2();
-    let choice = Choice { dense_bits, pack: true, hash_zero: false, strings: vec![], cancel: cancel.clone() };
+    let choice = Choice::new(dense_bits, cancel);
     let mut ids = vec![];
     let mut groups = Groups::new(&types, choice)?;
     groups.assign(&keys, rows.rows, &mut ids)?;
@@ -241,7 +242,7 @@ pub(super) fn order_keys(
 
 /// The ORDER BY keys, for comparisons among these rows.
 fn local_keys(compiled: &Compiled, rows: &Batch, ctx: &QueryContext) -> Result<OrderKeys> {
-    if !ctx.settings.no_fast_paths {
+    if ctx.settings.uses(FastPath::PackedSortKeys) {
         let column = |(at, _): &(usize, SortOptions)| match compiled.layout.columns[*at].field.ty {
             ty @ (DataType::Float32 | DataType::Float64) => {
                 Ok(stoa_functions::floats::normalized(&canonical(&rows.columns[*at], ty)?))

@@ -74,7 +74,7 @@ impl Distinct {
         let rows = sorted.rows.rows;
         let columns: Vec<ArrayRef> = call.args.iter().map(|at| sorted.rows.columns[*at].clone()).collect();
         let dense_bits = (rows * 4).max(1).ilog2();
-        let choice = Choice { dense_bits, pack: true, hash_zero: false, strings: vec![], cancel: sorted.ctx.cancel.clone() };
+        let choice = Choice::new(dense_bits, &sorted.ctx.cancel);
         let mut groups = Groups::new(&call.arg_types, choice)?;
         let mut ids = vec![];
         groups.assign(&columns, rows, &mut ids)?;

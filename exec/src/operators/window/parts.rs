@@ -14,6 +14,7 @@ use super::arrange::arrange;
 use super::compiled::Compiled;
 use crate::batch::codes::is_coded;
 use crate::batch::columns::{concat_typed, distinct_bytes, gather_batch};
+use crate::context::fast_paths::FastPath;
 use crate::context::held::Held;
 use crate::context::piece::compact;
 use crate::operators::aggregate::{FEW, KeyFormat};
@@ -100,7 +101,7 @@ impl Parts {
         Parts {
             ctx: ctx.clone(),
             compiled: compiled.clone(),
-            thins: AtomicBool::new(compiled.first.is_some() && !ctx.settings.no_fast_paths),
+            thins: AtomicBool::new(compiled.first.is_some() && ctx.settings.uses(FastPath::WindowTopN)),
             format: KeyFormat::new(&keys, ctx.settings.hash_zero),
             types,
             parts: (0..count).map(|_| Mutex::default()).collect(),
@@ -212,7 +213,7 @@ impl Parts {
         if held.is_empty() {
             return Ok(());
         }
-        if self.compiled.is_streaming() && !self.ctx.settings.no_fast_paths {
+        if self.compiled.is_streaming() && self.ctx.settings.uses(FastPath::StreamingWindow) {
             return each(Partitions::Streamed(&mut held.into_iter().map(|held| held.load()))).map(drop);
         }
         let on_disk = held.iter().any(Held::is_on_disk);

@@ -5,6 +5,7 @@ use stoa_plan::{BinaryOp, DataType, Expr, Join, Literal, Side, Value};
 
 use super::band::conjuncts;
 use super::side_key;
+use crate::context::fast_paths::FastPath;
 use crate::expression::Expression;
 use crate::query::executor::Executor;
 use crate::{Layout, Result};
@@ -14,9 +15,10 @@ const MOST: usize = 32;
 
 /// The key of each alternative over the rows of one side; none where the join has no such alternatives.
 pub(super) fn keys(exec: &Executor<'_>, join: &Join, side: Side, layout: &Layout) -> Result<Vec<Expression>> {
-    let residual = join.residual.as_ref().filter(|_| !join.null_equals_null && !exec.ctx.settings.no_fast_paths);
+    let residual = join.residual.as_ref().filter(|_| !join.null_equals_null);
     let of_conjunct = |conjunct| equalities(join, conjunct).filter(|all| all.len() <= MOST && all.iter().any(is_across));
     let equalities = residual.and_then(|residual| conjuncts(residual).into_iter().find_map(of_conjunct));
+    let equalities = equalities.filter(|_| exec.ctx.settings.uses(FastPath::DisjunctiveJoin));
     equalities.iter().flatten().map(|pair| exec.compile(&side_key(pair, side), layout)).collect()
 }
 

@@ -7,6 +7,7 @@ use stoa_plan::{ColumnId, DataType, Expr, Field, Join, JoinKind, Plan, Side};
 
 use super::band::Bands;
 use super::{Built, alternatives, side_key, swap};
+use crate::context::fast_paths::FastPath;
 use crate::context::profile::LocalCounts;
 use crate::operators::join::build::{BuildRows, BuildSink, TablePlan};
 use crate::operators::join::extremes::Comparison;
@@ -57,13 +58,13 @@ pub(super) fn build(exec: &Executor<'_>, plan: &Plan, join: &Join, choice: Choic
         table.exact_keys = keys.exact().filter(|_| join.on.len() == 1);
         exec.publish(scope, id, keys);
     }
-    if !exec.ctx.settings.no_fast_paths {
+    if exec.ctx.settings.uses(FastPath::KeyOrderedBuild) {
         table.order_by_key(plan.rows)?;
     }
     for position in table_plan.by_row(&mut table, plan.rows)? {
         layout.columns[position].numbered = true;
     }
-    if !exec.ctx.settings.no_fast_paths {
+    if exec.ctx.settings.uses(FastPath::BuildDictionaries) {
         TablePlan::encode_repeated_strings(&mut table, plan.rows);
     }
     exec.recorder.note(plan.id, table.description());
@@ -106,7 +107,9 @@ fn input(exec: &Executor<'_>, plan: &Plan, join: &Join, side: Side, scope: &Scop
     let kept = columns.columns.len();
     let comparison = Comparison::of(join, &columns);
     let is_grouped = |column: &LayoutColumn| {
-        column.field.ty == DataType::Utf8 && exec.required.is_grouped(plan, column.field.id) && !exec.ctx.settings.no_fast_paths
+        column.field.ty == DataType::Utf8
+            && exec.required.is_grouped(plan, column.field.id)
+            && exec.ctx.settings.uses(FastPath::BuildRowGroups)
     };
     let grouped = (0..kept).filter(|i| is_grouped(&columns.columns[*i])).collect();
     let mut keys = Vec::with_capacity(join.on.len());

@@ -10,6 +10,7 @@ use stoa_columnstore::KeySet;
 use stoa_plan::{ColumnId, DataType, Expr, Join, Node, Plan};
 
 use super::side_key;
+use crate::context::fast_paths::FastPath;
 use crate::operators::join::table::JoinTable;
 use crate::operators::join::{Fate, Shape};
 use crate::operators::project::Output;
@@ -36,7 +37,11 @@ impl KeyFilter {
             Shape { pairs: true, probe: Fate::Drop, build: Fate::Drop } => table.index.is_unique() && build.columns.is_empty(),
             shape => shape.probe == Fate::IfMatched,
         };
-        if !only_filters || !are_same_integers(&pair.0, &pair.1) || exec.inline.is_some() || exec.ctx.settings.no_fast_paths {
+        if !only_filters
+            || !are_same_integers(&pair.0, &pair.1)
+            || exec.inline.is_some()
+            || !exec.ctx.settings.uses(FastPath::JoinAsFilter)
+        {
             return None;
         }
         let (column, keys) = (side_key(pair, join.build.other()).as_column()?, table.exact_keys.clone()?);

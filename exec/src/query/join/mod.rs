@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use stoa_plan::{Expr, Join, JoinKind, Node, Plan, Side};
 
+use crate::context::fast_paths::FastPath;
 use crate::expression::Expression;
 use crate::operators::join::Shape;
 use crate::operators::join::keys::common_type;
@@ -140,7 +141,8 @@ fn probe_plan(
             }
             (kind, Some((origin, column))) => {
                 let pads = matches!(kind, JoinKind::Left | JoinKind::Right | JoinKind::Full);
-                let equal = equal_probe_key(join, side, input, field.id).filter(|_| !exec.ctx.settings.no_fast_paths);
+                let equal =
+                    equal_probe_key(join, side, input, field.id).filter(|_| exec.ctx.settings.uses(FastPath::ProbeKeyReuse));
                 (
                     equal.map_or(origin, Origin::Probe),
                     LayoutColumn { field, without_nulls: column.without_nulls && !pads, ..*column },

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayRef, NullArray};
 use stoa_exec::batch::canonical;
 use stoa_exec::write::RowProgram;
-use stoa_exec::{QueryContext, Result, Settings};
+use stoa_exec::{QueryContext, Result};
 use stoa_functions::internal::detached;
 use stoa_plan::DataType;
 
@@ -30,10 +30,7 @@ impl Program {
         if value.query.output.len() != 1 || inputs.iter().any(|(input, _)| *input >= slot) {
             return Err(malformed());
         }
-        // A row program is the only path here, not a fast one.
-        let settings = Settings { no_fast_paths: false, ..ctx.settings.clone() };
-        let ctx = QueryContext { settings, cancel: ctx.cancel.clone(), memory: ctx.memory.clone() };
-        let program = RowProgram::compile(&value.query, &ctx)?.ok_or_else(malformed)?;
+        let program = RowProgram::compile(&value.query, ctx)?.ok_or_else(malformed)?;
         Ok(Program { slot, column: value.column.map(|ordinal| ordinal as usize), inputs, default_of: None, program })
     }
 

@@ -200,13 +200,14 @@ impl Queries<'_, '_> {
         };
         self.budget.charge(TABLE_SIZE, self.columns)?;
         let first_column = self.columns.count();
-        let relation = self.relation(own, database).map_err(|error| super::placed(error, name))?;
+        // A forwarded statement names a temporary table by its key, but qualifies columns as the user did.
+        let shown = alias.map_or_else(|| without_tags(&folded(own)), |alias| folded(&alias.name));
+        let mentions = self.context.mentions.clone().filter(|mentions| !mentions.has_row_of(&shown));
+        let relation = self.relation(own, database, mentions.as_deref()).map_err(|error| super::placed(error, name))?;
         let relation = match alias {
             Some(alias) => renamed(relation, alias, self.settings.dialect)?,
             None => relation,
         };
-        // A forwarded statement names a temporary table by its key, but qualifies columns as the user did.
-        let shown = alias.map_or_else(|| without_tags(&folded(own)), |alias| folded(&alias.name));
         self.note_item(first_column, &shown);
         self.columns.lineages.note_item(&without_tags(&alias.map_or(own, |alias| &alias.name).value), &relation.columns);
         let mut columns = visible(&relation, Some(&shown));
@@ -232,8 +233,14 @@ impl Queries<'_, '_> {
     }
 
     pub(super) fn scan(&mut self, info: &TableInfo, addressed: bool) -> Relation {
+        self.scan_columns(info, &Vec::from_iter(0..info.columns.len()), addressed)
+    }
+
+    /// Scans the columns at ascending ordinals, which include all unique keys.
+    pub(super) fn scan_columns(&mut self, info: &TableInfo, ordinals: &[usize], addressed: bool) -> Relation {
+        let declared = || ordinals.iter().map(|at| &info.columns[*at]);
         let last = info.columns.len().saturating_sub(1);
-        let columns = info.columns.iter().enumerate().map(|(at, column)| {
+        let columns = ordinals.iter().copied().zip(declared()).map(|(at, column)| {
             let ordinal = if addressed && at == last { ROW_ADDRESS } else { at as u32 };
             let ty = if column.array && column.ty == DataType::Json { DataType::JsonArray } else { column.ty };
             ScanColumn { ordinal, field: self.columns.field(&column.name, ty, column.nullable) }
@@ -243,21 +250,21 @@ impl Queries<'_, '_> {
         if let (Some(first), Some(last)) = (fields.first(), fields.last()) {
             self.columns.stored.push(first.id.0..last.id.0 + 1);
         }
-        self.note_declared_precisions(&info.name, &fields);
-        super::mysql::note_years(self, &info.name, &fields);
+        self.note_declared_precisions(&info.name, ordinals, &fields);
+        super::mysql::note_years(self, &info.name, ordinals, &fields);
         let mut intervals = vec![];
-        for (_, field) in info.columns.iter().zip(&mut fields).filter(|(column, _)| column.interval) {
+        for (_, field) in declared().zip(&mut fields).filter(|(column, _)| column.interval) {
             let read = Expr::Cast { input: Box::new(column(field)), ty: DataType::Interval, safe: false };
             *field = self.plans().field_of(&field.name, &read);
             intervals.push((field.clone(), read));
         }
-        let defaults = info.columns.iter().zip(&fields).filter(|(own, _)| own.default.is_some() || own.expression.is_some());
+        let defaults = declared().zip(&fields).filter(|(own, _)| own.default.is_some() || own.expression.is_some());
         self.columns.defaults.extend(defaults.map(|(own, field)| (field.id, own.clone())));
         for key in &info.unique_keys {
-            let key = key.iter().filter_map(|at| Some(fields.get(*at as usize)?.id)).collect();
+            let key = key.iter().filter_map(|at| Some(fields[ordinals.binary_search(&(*at as usize)).ok()?].id)).collect();
             self.columns.unique_keys.push((key, fields.iter().map(|field| field.id).collect()));
         }
-        self.columns.lineages.note_table(&info.name, &fields);
+        self.columns.lineages.note_table(&info.name, ordinals, &fields);
         let scan = info.scan(columns);
         self.note_scan(&scan);
         Relation { plan: extended(Plan::new(Node::Scan(scan)), intervals), columns: fields }

@@ -29,6 +29,10 @@ enum Constraint<'j> {
 }
 
 impl<'j> Joined<'j> {
+    pub(super) fn matches_names(&self) -> bool {
+        !matches!(self.constraint, Constraint::On(_) | Constraint::None)
+    }
+
     pub(super) fn cross() -> Joined<'static> {
         Joined { kind: JoinKind::Inner, constraint: Constraint::None, nearest: None }
     }

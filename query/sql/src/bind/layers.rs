@@ -4,6 +4,7 @@
 //! There are two ways up. [`Calls`] binds its arguments through [`Arguments`], and [`Expressions`] binds its subqueries through
 //! [`Subqueries`].
 
+use std::rc::Rc;
 use std::sync::Arc;
 
 use sqlparser::ast::{Expr as Ast, Query};
@@ -12,6 +13,7 @@ use stoa_plan::Expr;
 
 use super::locking::FromTable;
 use super::user_variables::Assignments;
+use super::wide_tables::Mentions;
 use super::{Budget, Columns, Lifting, Namespace, Relation, Scopes, Settings, Subplans};
 use crate::{Dialect, SqlError, Wanted};
 
@@ -196,6 +198,8 @@ pub(super) struct QueryContext {
     pub(super) tokens: Option<Arc<[TokenWithSpan]>>,
     /// What WHERE demands of the table that is all of the FROM that is bound.
     pub(super) wanted: Wanted,
+    /// The names in the SELECT whose FROM is bound, unless it may read all columns.
+    pub(super) mentions: Option<Rc<Mentions>>,
     /// The tables that FOR UPDATE may cover, while the FROM of a locking query is bound.
     pub(super) from_tables: Option<Vec<FromTable>>,
 }

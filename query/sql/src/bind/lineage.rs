@@ -66,8 +66,8 @@ impl Lineages {
         }
     }
 
-    pub(super) fn note_table(&mut self, name: &str, fields: &[Field]) {
-        self.update(name, fields, |lineage, name, at| lineage.stored = Some((name, at)));
+    pub(super) fn note_table(&mut self, name: &str, ordinals: &[usize], fields: &[Field]) {
+        self.update(name, fields, |lineage, name, at| lineage.stored = Some((name, ordinals[at])));
     }
 
     pub(super) fn note_view(&mut self, name: &str, fields: &[Field]) {

@@ -2,6 +2,7 @@
 
 use std::cell::OnceCell;
 use std::collections::HashMap;
+use std::rc::Rc;
 
 use sqlparser::ast::{Expr as Ast, Function, FunctionArguments, Ident, Query, WindowSpec};
 use sqlparser::tokenizer::Location;
@@ -12,6 +13,7 @@ use stoa_plan::{AggregateCall, ColumnId, Expr, Field, JoinKind, Plan};
 use super::nested_operators::is_container;
 use super::recursion::Rounds;
 use super::row_markers::RowMarker;
+use super::wide_tables::{Lookup, WideTable};
 use super::windows::Call;
 use super::with::Named;
 use super::{Expressions, Namespace, Settings};
@@ -283,6 +285,8 @@ pub(super) struct Scopes {
     pub(super) values: Vec<(Query, usize, Expr)>,
     /// Where a subquery first names a column of a query around it.
     pub(super) outer_column: Option<Location>,
+    /// The tables of the statement whose scans lack some columns.
+    pub(super) wide_tables: HashMap<Lookup, Rc<WideTable>>,
 }
 
 impl Scopes {
@@ -376,17 +380,26 @@ impl Scopes {
         let name = parts.last().map(|name| name.value.as_str()).unwrap_or_default();
         let is_shown = |column: &&Visible| !stoa_plan::names::has_reserved_character(&column.name);
         let columns = || self.stack.iter().rev().flat_map(|scope| &scope.columns).filter(is_shown);
+        let omitted = || {
+            self.wide_tables
+                .values()
+                .flat_map(|table| table.names())
+                .filter(|name| !stoa_plan::names::has_reserved_character(name))
+        };
         let near = match parts {
             [.., table, _] => {
                 let is_of = |column: &&Visible| column.table.as_ref().is_some_and(|of| matches(table, of));
                 if columns().any(|column| is_of(&column)) {
-                    nearest(name, columns().filter(is_of).map(|column| column.name.as_str()))
+                    nearest(
+                        name,
+                        columns().filter(is_of).map(|column| column.name.as_str()).chain(omitted().filter(|own| *own != name)),
+                    )
                 } else {
                     message.push_str(&format!(": missing FROM entry for table '{}'", folded(table)));
                     nearest(&table.value, columns().filter_map(|column| column.table.as_deref()))
                 }
             }
-            _ => nearest(name, columns().map(|column| column.name.as_str())),
+            _ => nearest(name, columns().map(|column| column.name.as_str()).chain(omitted().filter(|own| *own != name))),
         };
         if let Some(near) = near {
             message.push_str(&format!("; did you mean '{near}'?"));

@@ -3,9 +3,12 @@
 //! A stored view is read without checking privileges on its tables. Its names therefore resolve in the catalog only: nothing that the
 //! reader defines can change their meaning. `public.t` and `main.t` skip CTEs and temporary relations too.
 
+use std::rc::Rc;
+
 use sqlparser::ast::Ident;
 use stoa_plan::names::{TableName, shown};
 
+use super::wide_tables::{Mentions, WideTable};
 use super::{Namespace, Queries, Relation, single_row, template};
 use crate::dialect::StoredSql;
 use crate::search_path::{MAX_VIEW_DEPTH, Resolved, SearchPath};
@@ -16,8 +19,13 @@ use crate::{CatalogEntry, SqlError, file_tables};
 const TOKENS_PER_EXPRESSION: usize = 4;
 
 impl Queries<'_, '_> {
-    /// The rows that a name stands for.
-    pub(super) fn relation(&mut self, written: &Ident, qualifier: Option<&Ident>) -> Result<Relation, SqlError> {
+    /// The rows that a name stands for. With `mentions`, a wide table may lack other columns.
+    pub(super) fn relation(
+        &mut self,
+        written: &Ident,
+        qualifier: Option<&Ident>,
+        mentions: Option<&Mentions>,
+    ) -> Result<Relation, SqlError> {
         let plain = folded(written);
         if qualifier.is_none() {
             if let Some(own) = self.namespace.own.as_ref().filter(|own| self.namespace.views == 0 && own.name == plain) {
@@ -29,6 +37,10 @@ impl Queries<'_, '_> {
         }
         self.note_table(written, qualifier)?;
         let database = self.namespace.database.as_deref().filter(|_| !file_tables::is_file(written));
+        let lookup = (self.namespace.search_path, database.map(str::to_owned), qualifier.map(folded), plain.clone());
+        if let Some((table, mentions)) = self.scopes.wide_tables.get(&lookup).cloned().zip(mentions) {
+            return Ok(self.scan_mentioned(&table, mentions));
+        }
         let Resolved { name, entry, temporary } =
             self.namespace.search_path.resolve(self.namespace.catalog, database, qualifier.map(folded).as_deref(), &plain);
         if temporary && self.namespace.search_path == SearchPath::NewView {
@@ -48,6 +60,16 @@ impl Queries<'_, '_> {
             return Ok(self.scan(&info, false));
         }
         match entry {
+            Some(CatalogEntry::Table(info))
+                if let Some(mentions) = mentions
+                    && WideTable::is_wide(&info)
+                    && self.namespace.catalog.native_columns(&info.name).is_none() =>
+            {
+                let series_timestamp = self.namespace.catalog.series_timestamp(&info.name);
+                let table = Rc::new(WideTable::new(info, series_timestamp));
+                self.scopes.wide_tables.insert(lookup, table.clone());
+                Ok(self.scan_mentioned(&table, mentions))
+            }
             Some(CatalogEntry::Table(info)) => Ok(self.scan_series(info)),
             // Inside a definer's view, the definer is the invoker.
             Some(CatalogEntry::View(text))

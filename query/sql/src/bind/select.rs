@@ -12,6 +12,7 @@ use super::literals::cast;
 use super::order::{self, Count, Rows, position};
 use super::query::text_name;
 use super::scope::{Clause, Scope, Waiting, matches};
+use super::wide_tables::Mentions;
 use super::windows::Call;
 use super::{Expressions, Plans, Queries, Relation, Scopes, clauses, column, filter, mysql, placed, project, wanted, windows};
 use crate::Dialect;
@@ -109,8 +110,10 @@ impl Queries<'_, '_> {
         let is_nested = std::mem::replace(&mut self.variables.is_nested, true) || !self.scopes.stack.is_empty();
         // Queries in this FROM have a WHERE of their own.
         let around = std::mem::replace(&mut self.context.wanted, wanted::of_select(select));
-        let source = self.from(&select.from)?;
-        self.context.wanted = around;
+        let mentions = std::mem::replace(&mut self.context.mentions, Mentions::of(select, order_by));
+        let source = self.from(&select.from);
+        (self.context.wanted, self.context.mentions) = (around, mentions);
+        let source = source?;
         let aliased = self.with_binary_column(select, &source.columns);
         let select = aliased.as_deref().unwrap_or(select);
         let mut scope = Scope::new(source.columns, Clause::Rows("WHERE"));

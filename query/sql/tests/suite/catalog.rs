@@ -42,8 +42,13 @@ CREATE TABLE hits (\"CounterID\" INT NOT NULL, \"URL\" TEXT NOT NULL, \"EventDat
 impl Tables {
     /// TPC-H and the small tables.
     pub fn all() -> Self {
+        Tables::of(DEFINITIONS)
+    }
+
+    /// The tables of CREATE TABLE statements.
+    pub fn of(definitions: &str) -> Self {
         let mut tables = Tables::default();
-        for statement in stoa_sql::parse(DEFINITIONS).expect("definitions") {
+        for statement in stoa_sql::parse(definitions).expect("definitions") {
             let Statement::CreateTable(table) = statement else { panic!("a definition") };
             tables.tables.insert(table.name.clone(), table.info().expect("its key has its columns"));
         }

@@ -13,3 +13,4 @@ mod prepared;
 mod statement_kinds;
 mod statements;
 mod tpch;
+mod wide_tables;

@@ -9,6 +9,7 @@ use super::inputs::{Operand, Shape};
 use super::program::{MOST_ROWS, Program};
 use super::reader::{MorselReader, PACKED_WASTE, SegmentFilters};
 use super::terms::{FusedPlan, Role, Term};
+use crate::context::fast_paths::FastPath;
 use crate::operators::scan::EncodedMorsel;
 use crate::{Batch, QueryContext, Reservation, Result};
 
@@ -94,7 +95,7 @@ impl Worker {
         if !morsel.mask.chunks(CHUNK_ROWS / 64).any(|chunk| mask::popcount(chunk) * PACKED_WASTE >= chunk.len() * 64) {
             return Ok(0);
         }
-        if !self.offer(selected, target.ctx) {
+        if !target.ctx.settings.uses(FastPath::EncodedAggregation) || !self.offer(selected, target.ctx) {
             return Ok(0);
         }
         let pinned = morsel.columns()?;

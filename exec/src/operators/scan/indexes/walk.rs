@@ -14,6 +14,7 @@ use stoa_plan::Scan;
 use super::first_rows::{FirstRows, IndexOrder};
 use super::merge::Merge;
 use crate::CancelToken;
+use crate::context::fast_paths::FastPath;
 use crate::context::profile::ScanCounters;
 use crate::operators::scan::paths::SegmentPaths;
 use crate::operators::scan::piece::Piece;
@@ -89,11 +90,12 @@ impl ScanSource {
     ) -> Option<(Vec<RoaringBitmap>, Vec<String>)> {
         let (def, rows) = (&*self.table.def, self.segments.iter().map(|source| source.scanned.segment.rows()).sum::<usize>());
         let most = (rows / ROWS_PER_STEP).max(FEW_STEPS).min(rows / 2).min(effort.rows / STEP_COST).min(MOST_STEPS / 2);
-        if input.settings.no_fast_paths || first.rows > most {
+        if first.rows > most {
             return None;
         }
         let lacks_nulls = |ordinal: usize| self.table.column_bounds(ordinal).without_nulls;
         let orders = first.orders.iter().map(|order| self.indexes.order(def, order, &lacks_nulls)).collect::<Option<Vec<_>>>()?;
+        input.settings.uses(FastPath::IndexOrder).then_some(())?;
         let filters = residual(scan, input, &Vec::from_iter(0..scan.filters.len()), &[]).ok()?;
         if filters.iter().flat_map(|filters| &filters.conjuncts).any(|conjunct| conjunct.expression.is_volatile()) {
             return None;

@@ -267,7 +267,7 @@ impl PipelineBinder<'_> {
         binder.settings.changes = true;
         let ty = |own: &TableColumn| if own.array && own.ty == DataType::Json { DataType::JsonArray } else { own.ty };
         let columns: Vec<Field> = self.table.columns.iter().map(|own| binder.columns.field(&own.name, ty(own), true)).collect();
-        binder.queries().note_declared_precisions(&self.table.name, &columns);
+        binder.queries().note_declared_precisions(&self.table.name, &Vec::from_iter(0..columns.len()), &columns);
         let visible = self.table.columns.iter().zip(&columns).map(|(own, field)| {
             let value = column(field);
             let value =

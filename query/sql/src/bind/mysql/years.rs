@@ -11,10 +11,11 @@ use crate::bind::{Conversions, Functions, Queries, integer, numbers};
 use crate::{Catalog, SqlError, TableInfo};
 
 /// Records which of a table's columns are a YEAR with MySQL's semantics.
-pub(in crate::bind) fn note_years(binder: &mut Queries<'_, '_>, table: &str, fields: &[Field]) {
+pub(in crate::bind) fn note_years(binder: &mut Queries<'_, '_>, table: &str, ordinals: &[usize], fields: &[Field]) {
     if binder.settings.dialect.is_mysql() && fields.iter().any(|field| field.ty == DataType::Int16) {
-        for (field, declared) in fields.iter().zip(binder.namespace.catalog.declared_types(table)) {
-            if is_year(&field.ty.to_arrow(), &declared) {
+        let declared = binder.namespace.catalog.declared_types(table);
+        for (field, at) in fields.iter().zip(ordinals) {
+            if declared.get(*at).is_some_and(|declared| is_year(&field.ty.to_arrow(), declared)) {
                 binder.columns.years.push(field.id);
             }
         }

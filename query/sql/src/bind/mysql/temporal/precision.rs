@@ -11,9 +11,10 @@ use crate::dialect::SqlMode;
 
 impl Queries<'_, '_> {
     /// Records the declared precisions of a table's columns.
-    pub(in crate::bind) fn note_declared_precisions(&mut self, table: &str, fields: &[Field]) {
+    pub(in crate::bind) fn note_declared_precisions(&mut self, table: &str, ordinals: &[usize], fields: &[Field]) {
         if fields.iter().any(|field| is_temporal(field.ty) && field.ty != DataType::Date) {
-            let declared = fields.iter().zip(self.namespace.catalog.second_digits(table));
+            let digits = self.namespace.catalog.second_digits(table);
+            let declared = fields.iter().zip(ordinals.iter().map_while(|at| digits.get(*at).copied()));
             self.columns.declare_precisions(declared, self.settings.dialect);
         }
     }
