@@ -56,7 +56,7 @@ impl Unnester<'_> {
     }
 }
 
-fn extend(plan: &mut Plan, new: Vec<(Field, Expr)>) {
+pub(super) fn extend(plan: &mut Plan, new: Vec<(Field, Expr)>) {
     let exprs = plan.fields().into_iter().map(|field| (field.clone(), column(&field))).chain(new).collect();
     *plan = Plan::new(Node::Project { input: Box::new(plan.take()), exprs });
 }

@@ -11,6 +11,7 @@
 //! What it keeps true: afterwards no plan reads a column that it does not define.
 
 mod aggregates;
+mod computed_keys;
 mod domain;
 pub(crate) mod guards;
 mod identity;
@@ -175,6 +176,10 @@ impl Unnester<'_> {
         if let Some(condition) = conjunction(pulled) {
             join.right = Plan::new(Node::Filter { input: Box::new(join.right.take()), predicate: condition });
         }
+        if !is_volatile && free_columns(&join.left).is_empty() {
+            self.correlate_on_computed_keys(&mut join, &mut outer);
+        }
+        let ids: Vec<ColumnId> = outer.iter().map(|field| field.id).collect();
         let has_variants = outer.iter().any(|field| identity::needs_exact_value(&join.right, field));
         if !free_columns(&join.left).is_empty() && (is_volatile || has_variants || domain::is_shared(&join, &ids)) {
             // It can only be shared once it has no columns of the joins around it.

@@ -376,3 +376,12 @@ fn plans_of_many_subqueries_grow_no_faster_than_their_number() {
     };
     assert!(within(40) < 6 * within(10), "{} beside {}", within(40), within(10));
 }
+
+#[test]
+fn a_subquery_that_is_correlated_on_an_expression_needs_no_domain() {
+    for condition in ["y COLLATE utf8mb4_general_ci = c", "x = b", "length(y) = length(c) AND u.a = t.a"] {
+        let query = crate::catalog::bind(&format!("SELECT (SELECT max(x) FROM u WHERE {condition}) FROM t")).unwrap();
+        let plans = crate::catalog::nodes(&query.root);
+        assert_eq!(plans.iter().filter(|plan| matches!(plan.node, stoa_plan::Node::Scan(_))).count(), 2, "{condition}");
+    }
+}
