@@ -67,3 +67,12 @@ SELECT l_orderkey, l_comment FROM lineitem ORDER BY l_shipmode, l_shipdate DESC 
 
 -- known hashed orders
 SELECT count(*) FROM (SELECT hash(l_orderkey) h FROM lineitem) l JOIN (SELECT hash(o_orderkey) h FROM orders WHERE o_orderdate >= DATE '1998-01-01') o USING (h);
+
+-- pairs of orders
+SELECT max(q) FROM (SELECT l_orderkey // 2, sum(l_quantity) q FROM lineitem GROUP BY 1) t;
+
+-- keys with their names
+SELECT l_partkey % 60000, 'Part#' || l_partkey % 60000, sum(l_quantity) FROM lineitem GROUP BY 1, 2;
+
+-- visitors
+SELECT count(DISTINCT hash(i)) FROM range(20000000) t (i);

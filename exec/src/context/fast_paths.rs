@@ -68,13 +68,11 @@ fast_paths! {
     SeenCodes "seen_codes" "Skips dictionary codes that DISTINCT has seen",
     SparseStrings "sparse_strings" "Looks up a string once if most rows have it",
     KeyRuns "key_runs" "Looks up and sums each run of equal keys once",
-    PackedKeyRuns "packed_key_runs" "Hashes each run of equal packed keys once",
     CombinedSums "combined_sums" "Updates the sums and counts of few groups in one pass",
     BatchedMoments "batched_moments" "Updates variances with one division per group and batch",
     PresenceCounts "presence_counts" "Omits counts that only decide whether a result is NULL",
     OrderedMerge "ordered_merge" "Merges the ascending groups of workers without hashing",
     ArrayMerge "array_merge" "Merges arrays and bitmaps of groups without partitioning",
-    DeterminedMerge "determined_merge" "Partitions the groups of workers by the integer keys alone",
     GroupByBytes "group_by_bytes" "Groups collated strings by their bytes if each has one spelling",
     FirstGroups "first_groups" "Drops the rows of groups beyond the limit of a sort",
     // Joins.
@@ -97,7 +95,6 @@ fast_paths! {
     // Sorts and windows.
     PackedSortKeys "packed_sort_keys" "Packs sort keys into words for a radix sort",
     SortedPage "sorted_page" "Sorts only the rows between OFFSET and LIMIT",
-    SmallSort "small_sort" "Sorts few rows whole instead of selecting the first",
     SortCutoff "sort_cutoff" "Filters the input of a sort with a large limit",
     TopNPushdown "top_n_pushdown" "Gives the threshold of a top-N sort to the scan",
     TopNTies "top_n_ties" "Compares all keys of a top-N sort in the scan",

@@ -28,7 +28,7 @@ use crate::operators::scan::ScanSource;
 use crate::operators::threshold::Threshold;
 use crate::{Layout, Result};
 use later::Later;
-use source::{BatchSource, Input};
+use source::BatchSource;
 
 /// A runnable chain without its sink.
 pub(crate) struct Pipeline {
@@ -99,11 +99,6 @@ impl Pipeline {
     /// Whether it scans a table, and each morsel gives at most its own number of rows, whatever the others have.
     pub fn can_run_by_morsel(&self) -> bool {
         matches!(&self.source, Source::Scan(scan) if scan.morsels() > 0) && self.adds_no_rows()
-    }
-
-    /// Whether it is known to yield no more than so many rows.
-    pub fn yields_at_most(&self, rows: usize) -> bool {
-        matches!(self.source, Source::Batches(_)) && Input::Source(&self.source).rows() <= rows && self.adds_no_rows()
     }
 
     fn adds_no_rows(&self) -> bool {

@@ -27,8 +27,6 @@ use crate::{Error, Layout, LayoutColumn, Reservation, Result};
 
 /// The most rows that top-k keeps; a larger limit sorts all rows that pass a [`Cutoff`].
 const TOP_K_LIMIT: usize = 64 * 1024;
-/// Selecting the first of so few rows costs more than sorting them all.
-const FEW_ROWS: usize = 128;
 
 /// The pipeline over sorted rows.
 pub(crate) fn open(
@@ -125,8 +123,7 @@ impl<'a> SortInput<'a> {
     /// Rows of a pipeline among which the first ones of the sort `plan` are, with the columns that are read above `reader`.
     fn of_pipeline(&self, (plan, reader): (&Plan, &Plan), mut pipeline: Pipeline) -> Result<Unsorted> {
         let exec = self.exec;
-        let is_few = || pipeline.yields_at_most(FEW_ROWS) && exec.ctx.settings.uses(FastPath::SmallSort);
-        let top = self.wanted.filter(|wanted| *wanted == 0 || *wanted <= TOP_K_LIMIT && !is_few());
+        let top = self.wanted.filter(|wanted| *wanted <= TOP_K_LIMIT);
         let order = compute_keys(exec, reader, self.keys, &mut pipeline)?;
         if let Some(threshold) = self.threshold.as_ref().filter(|_| top.is_some() || self.cutoff.is_some())
             && exec.ctx.settings.uses(FastPath::TopNPushdown)

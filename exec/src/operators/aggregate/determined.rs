@@ -52,11 +52,6 @@ impl DeterminedGroups {
         format!("{}, which determine {} string keys", self.packed.describe(), self.strings.len())
     }
 
-    /// Positions of the keys that determine the others.
-    pub(crate) fn leading(&self) -> &[usize] {
-        &self.integers
-    }
-
     /// The group of every row. `false` if the integers do not determine the strings: nothing was added then, and only
     /// [`DeterminedGroups::keys`] may be called.
     pub(crate) fn assign(&mut self, keys: &[ArrayRef], rows: usize, ids: &mut Vec<u32>) -> Result<bool> {
@@ -119,7 +114,7 @@ mod tests {
             let keys = [(DataType::Utf8, Bounds::default()), (DataType::Int64, small)];
             let keys: Vec<_> = keys.iter().copied().chain([(DataType::Utf8, Bounds::default()); 3]).collect();
             let mut groups = Groups::new(&keys, choice.clone()).unwrap();
-            assert!(groups.leading().is_some());
+            assert!(groups.is_determined());
             let mut reference = Groups::new(&keys, Choice::plain(&choice.cancel)).unwrap();
             for batch in 0..10 {
                 let rows: Vec<i64> = (0..100).map(|i| (i * 37 + batch * 11) % 90).collect();
@@ -136,7 +131,7 @@ mod tests {
                     assert_eq!(a, b, "batch {batch}");
                 }
             }
-            assert_eq!(groups.leading().is_some(), violation.is_none());
+            assert_eq!(groups.is_determined(), violation.is_none());
             assert_eq!(groups.keys().unwrap(), reference.keys().unwrap());
         }
     }

@@ -232,9 +232,9 @@ impl Groups {
         }
     }
 
-    /// Positions of keys that determine the others; `None` if none are known to.
-    pub(crate) fn leading(&self) -> Option<&[usize]> {
-        if let Kind::Determined(determined) = &self.kind { Some(determined.leading()) } else { None }
+    /// Whether integer keys determine the others.
+    pub(super) fn is_determined(&self) -> bool {
+        matches!(self.kind, Kind::Determined(_))
     }
 
     /// The group of every row.
@@ -290,7 +290,7 @@ impl Groups {
             if let Some(mut groups) = groups
                 && let Some(fresh) = groups.assign(keys, rows, ids)?
             {
-                if self.len() == 0 && self.leading().is_none() {
+                if self.len() == 0 && !self.is_determined() {
                     // Few rows are left, each of another string: none is worth a number of its own.
                     self.kind = Groups::wide(&self.types, &self.choice).kind;
                 }

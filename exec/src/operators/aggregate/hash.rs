@@ -60,19 +60,6 @@ fn hash_bytes(bytes: &[u8]) -> u64 {
     combine(hash, last)
 }
 
-/// One hash per row over all columns; equal values hash alike whatever their encoding.
-pub(crate) fn hash_columns(columns: &[ArrayRef], rows: usize) -> Result<Vec<u64>> {
-    let mut hashes = vec![0; rows];
-    for column in columns {
-        let (values, nulls) = (column_hashes(column)?, column.nulls());
-        for (row, hash) in hashes.iter_mut().enumerate() {
-            let value = if nulls.is_none_or(|nulls| nulls.is_valid(row)) { values[row] } else { K };
-            *hash = combine(*hash, value);
-        }
-    }
-    Ok(hashes)
-}
-
 /// One hash per element; what it is for NULLs is of no meaning.
 pub(crate) fn column_hashes(column: &ArrayRef) -> Result<Vec<u64>> {
     Ok(match column.data_type() {

@@ -4,15 +4,12 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use arrow::array::{ArrayRef, UInt32Array};
 use arrow::buffer::ScalarBuffer;
-use arrow::compute::take;
 use parking_lot::Mutex;
 use rayon::prelude::*;
 use stoa_plan::{AggregateFunction, Phase};
 
-use super::groups::{Choice, Groups};
-use super::hash::hash_columns;
+use super::groups::Groups;
 use super::keys::KeyRows;
 use super::ordered::{self, Run};
 use super::parts::{RadixPartition, RadixPartitions};
@@ -30,8 +27,6 @@ use crate::{Batch, Error, Result};
 const PARALLEL: usize = 100_000;
 /// Groups of a slice: their keys fit the cache.
 const SLICE: usize = 16 * 1024;
-/// Bits of keys up to which the groups of one part have a direct array.
-const PART_DENSE_BITS: u32 = 14;
 
 /// All groups of several states.
 pub(crate) enum Merged {
@@ -156,12 +151,7 @@ fn merged(plan: &Arc<GroupedAggregation>, mut states: Vec<AggregateState>) -> Re
         let all = states.into_par_iter().map(Ok).try_reduce_with(|mut all, state| all.merge(state).map(|()| all));
         return Ok(whole(all.transpose()?.unwrap_or_else(|| plan.new_state())));
     }
-    if states.iter().any(|state| state.groups.leading().is_none()) || !uses(FastPath::DeterminedMerge) {
-        let split = states.par_iter_mut().map(AggregateState::split_to_parts).collect::<Result<Vec<_>>>()?;
-        return Ok(Merged::Parts(MergedParts::new(states, Cut::Hashed(split))));
-    }
-    let parts = (rayon::current_num_threads() * 2).next_power_of_two().max(4);
-    let split = states.par_iter_mut().map(|s| s.split(parts)).collect::<Result<Vec<_>>>()?;
+    let split = states.par_iter_mut().map(AggregateState::split_to_parts).collect::<Result<Vec<_>>>()?;
     Ok(Merged::Parts(MergedParts::new(states, Cut::Hashed(split))))
 }
 
@@ -193,16 +183,10 @@ fn are_merged_in_place(states: &[AggregateState]) -> bool {
 /// The groups of a state by part.
 #[derive(Debug)]
 struct Split {
-    keys: Keys,
+    /// The keys of all groups as they are in parts, and their hashes.
+    keys: KeyRows,
+    hashes: Vec<u64>,
     lists: Vec<Vec<u32>>,
-}
-
-/// The keys of all groups of a state.
-#[derive(Debug)]
-enum Keys {
-    Columns(Vec<ArrayRef>),
-    /// As they are in parts, with their hashes.
-    Encoded(KeyRows, Vec<u64>),
 }
 
 impl AggregateState {
@@ -224,21 +208,6 @@ impl AggregateState {
         Ok(slice)
     }
 
-    /// The groups of each part, by hash of the keys that determine the others.
-    fn split(&mut self, parts: usize) -> Result<Split> {
-        self.slots.iter_mut().try_for_each(Slot::prepare_parts)?;
-        let keys = self.groups.keys()?;
-        let hashed: Vec<ArrayRef> = self.groups.leading().unwrap_or_default().iter().map(|i| keys[*i].clone()).collect();
-        let hash_zero = self.plan.choice.settings.hash_zero;
-        let hashes = if hash_zero { vec![0; self.groups.len()] } else { hash_columns(&hashed, self.groups.len())? };
-        let mut lists = vec![Vec::new(); parts];
-        self.plan.choice.cancel.check()?;
-        for (group, hash) in hashes.iter().enumerate() {
-            lists[(hash >> 48) as usize & (parts - 1)].push(group as u32);
-        }
-        Ok(Split { keys: Keys::Columns(keys), lists })
-    }
-
     /// The groups by the parts that workers share; rows that wait go there.
     fn split_to_parts(&mut self) -> Result<Split> {
         let plan = self.plan.clone();
@@ -247,28 +216,18 @@ impl AggregateState {
         let (keys, hashes) = self.groups.encoded(&plan.format)?;
         let mut lists = vec![Vec::new(); PARTS];
         hashes.iter().enumerate().for_each(|(group, hash)| lists[part_of(*hash)].push(group as u32));
-        Ok(Split { keys: Keys::Encoded(keys, hashes), lists })
+        Ok(Split { keys, hashes, lists })
     }
 
     /// Adds a share of the groups of one part of other states.
     fn take_groups(&mut self, states: &[AggregateState], split: &[Split], part: usize, share: Share) -> Result<()> {
-        for (state, split) in states.iter().zip(split) {
-            let list = &split.lists[part];
-            match &split.keys {
-                Keys::Columns(keys) => {
-                    let indices = UInt32Array::from(list.clone());
-                    let keys = keys.iter().map(|k| Ok(take(k, &indices, None)?)).collect::<Result<Vec<_>>>()?;
-                    self.merge_groups(state, &keys, Some(list))?;
-                }
-                Keys::Encoded(keys, hashes) => {
-                    let mut list = list.clone();
-                    list.retain(|group| share.has(hashes[*group as usize]));
-                    let hashes: Vec<u64> = list.iter().map(|group| hashes[*group as usize]).collect();
-                    (self.used, self.has_all_sets) = (true, true);
-                    self.groups.assign_encoded(&keys.gather(&list.clone().into())?, &hashes, &mut self.ids)?;
-                    self.merge_slots(state, Some(&list))?;
-                }
-            }
+        for (state, Split { keys, hashes, lists }) in states.iter().zip(split) {
+            let mut list = lists[part].clone();
+            list.retain(|group| share.has(hashes[*group as usize]));
+            let hashes: Vec<u64> = list.iter().map(|group| hashes[*group as usize]).collect();
+            (self.used, self.has_all_sets) = (true, true);
+            self.groups.assign_encoded(&keys.gather(&list.clone().into())?, &hashes, &mut self.ids)?;
+            self.merge_slots(state, Some(&list))?;
         }
         Ok(())
     }
@@ -342,12 +301,8 @@ impl MergedParts {
 
     /// The groups of a part, for which no rows wait.
     fn hashed(&self, split: &[Split], part: usize) -> Result<AggregateState> {
-        let choice = Choice { dense_bits: self.plan.choice.dense_bits.min(PART_DENSE_BITS), ..self.plan.choice.clone() };
-        let groups = match split.first().map(|split| &split.keys) {
-            Some(Keys::Encoded(..)) => Groups::wide(&self.plan.keys, &choice),
-            _ => Groups::new(&self.plan.keys, choice.clone())?,
-        };
-        let mut merged = AggregateState::of(&self.plan, &choice, groups)?;
+        let plan = &self.plan;
+        let mut merged = AggregateState::of(plan, &plan.choice, Groups::wide(&plan.keys, &plan.choice))?;
         merged.groups.expect(split.iter().map(|split| split.lists[part].len()).sum())?;
         merged.take_groups(&self.states, split, part, Share::default())?;
         Ok(merged)

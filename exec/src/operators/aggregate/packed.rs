@@ -19,7 +19,6 @@ use super::hash::hash_words;
 use super::intern::Interner;
 use super::ordered::Ascending;
 use super::parts::CHEAP_BITS;
-use super::runs::{append, has_runs};
 use super::table::{FREE, GroupTable, without_group};
 use crate::context::fast_paths::FastPath;
 use crate::expression::bounds;
@@ -292,21 +291,10 @@ impl PackedGroups {
                 let hash = |codes: &[u64]| {
                     if self.settings.hash_zero { vec![0; codes.len()] } else { hash_words(&[codes], codes.len()) }
                 };
-                let mut assign = |codes: &[u64], ids: &mut [u32]| -> Result<()> {
-                    for (codes, ids) in codes.chunks(HASHED).zip(ids.chunks_mut(HASHED)) {
-                        table.reserve((self.codes.len(), codes.len()), &|groups| hash(&self.codes[groups]), &self.cancel)?;
-                        table.assign([&mut self.codes], [codes], &hash(codes), ids);
-                    }
-                    Ok(())
-                };
-                if !has_runs(codes) || !self.settings.uses(FastPath::PackedKeyRuns) {
-                    return assign(codes, ids);
+                for (codes, ids) in codes.chunks(HASHED).zip(ids.chunks_mut(HASHED)) {
+                    table.reserve((self.codes.len(), codes.len()), &|groups| hash(&self.codes[groups]), &self.cancel)?;
+                    table.assign([&mut self.codes], [codes], &hash(codes), ids);
                 }
-                let mut runs = vec![];
-                append(&mut runs, codes, ids);
-                let mut groups = vec![0; runs.len()];
-                assign(&runs, &mut groups)?;
-                ids.iter_mut().for_each(|id| *id = groups[*id as usize]);
             }
         }
         Ok(())

@@ -151,11 +151,6 @@ pub(super) fn is_sorted(codes: &[u64]) -> bool {
     !mask::any(&descents)
 }
 
-/// Whether most of the first codes repeat the one before, as in the lines of an order.
-pub(super) fn has_runs(codes: &[u64]) -> bool {
-    codes.windows(2).take(SAMPLE).filter(|pair| pair[0] == pair[1]).count() > SAMPLE * 5 / 8
-}
-
 /// Makes a new group of each run of equal codes. There is at least one code.
 pub(super) fn append(known: &mut Vec<u64>, codes: &[u64], ids: &mut [u32]) {
     let (mut ends, first) = (last_row(codes.len()), known.len() as u32);
