@@ -4,9 +4,10 @@
 usage: fast_paths.py --work FOLDER [--stoa target/release/stoa] [--scale 1] [--runs 7] [--threads 2] [--engines stoa,cluster,mysql,parquet]
                      [--paths NAME,...] [--enough RATIO] [--timeout 60] [--reuse] [SUITE[:FILE...]]...
 
-SUITE and FILE are as for passes.py. An entry of a FILE that begins with CREATE prepares its queries, and any other must end with a query. The engine `mysql` has case-insensitive
-strings, and `parquet` reads the files in place. A path is timed only on the queries that take it. Runs with and without it alternate, and the
-median ratio of their CPU times counts. Paths that cover for each other can be measured together, as in `--paths key_runs+packed_key_runs`.
+SUITE and FILE are as for passes.py. An entry of a FILE that begins with CREATE prepares its queries, and any other must end with a query.
+The engine `mysql` has case-insensitive strings, and `parquet` reads the files in place.
+A path is timed only on the queries that take it. Runs with and without it alternate, and the median ratio of their CPU times counts.
+Paths that cover for each other can be measured together, as in `--paths key_runs+packed_key_runs`.
 Needs Linux; pip install duckdb pyarrow
 """
 

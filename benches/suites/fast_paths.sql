@@ -66,7 +66,8 @@ SELECT l_orderkey, l_extendedprice FROM lineitem ORDER BY l_extendedprice DESC L
 SELECT l_orderkey, l_comment FROM lineitem ORDER BY l_shipmode, l_shipdate DESC LIMIT 100;
 
 -- known hashed orders
-SELECT count(*) FROM (SELECT hash(l_orderkey) h FROM lineitem) l JOIN (SELECT hash(o_orderkey) h FROM orders WHERE o_orderdate >= DATE '1998-01-01') o USING (h);
+SELECT count(*) FROM (SELECT hash(l_orderkey) h FROM lineitem) l
+JOIN (SELECT hash(o_orderkey) h FROM orders WHERE o_orderdate >= DATE '1998-01-01') o USING (h);
 
 -- pairs of orders
 SELECT max(q) FROM (SELECT l_orderkey // 2, sum(l_quantity) q FROM lineitem GROUP BY 1) t;
