@@ -6,6 +6,7 @@
 pub(crate) mod element_targets;
 pub(crate) mod fuel;
 mod grammar;
+mod in_lists;
 mod lambdas;
 mod mysql_operators;
 mod names;
