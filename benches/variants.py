@@ -95,7 +95,9 @@ def forms(text: str) -> Iterator[tuple[str, Form]]:
         rewrite(query := parsed.copy())
         if query != parsed:
             yield name, Form(query.sql("duckdb"))
-    yield "MySQL dialect", Form(f"/* dialect: mysql */ {parsed.sql('mysql')}")
+    # Only the first text of a process can choose a dialect, but a view keeps it.
+    view = f"CREATE TEMPORARY VIEW variant AS {parsed.sql('mysql', comments=False)}"
+    yield "MySQL dialect", Form("SELECT * FROM variant", f"/* dialect: mysql */ {TIMEOUT}; {view}")
     values = []
     for literal in compared_literals(parsed):
         values.append(literal.sql("duckdb"))
