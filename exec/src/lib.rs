@@ -18,6 +18,7 @@ pub mod write;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::context::adaptation::{Adaptation, PlanChange, Revise};
+    pub use crate::context::fast_paths::{DISABLED_FAST_PATHS, FAST_PATH_LOG, FAST_PATHS, FastPath, parse_fast_paths};
     pub use crate::operators::scan::indexes::explain::explain_access_paths;
     pub use crate::operators::scan::keys::shard_hashes_with;
     pub use crate::operators::scan::sample::TableSample;

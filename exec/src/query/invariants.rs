@@ -11,6 +11,7 @@ use stoa_plan::distribute::shared::kept;
 use stoa_plan::optimizer::is_volatile;
 use stoa_plan::{Join, Node, NodeId, Plan, Side, SubplanScan};
 
+use crate::context::fast_paths::FastPath;
 use crate::context::held::Rows;
 use crate::query::exchange::{build_side, has_tail};
 use crate::query::executor::Executor;
@@ -81,7 +82,7 @@ pub(super) struct Invariants {
 impl Invariants {
     /// `None` if the term has none, or one that cannot be kept.
     pub fn of(exec: &Executor<'_>, step: &Plan, rounds: u32) -> Option<Invariants> {
-        if exec.ctx.settings.no_fast_paths {
+        if !exec.ctx.settings.uses(FastPath::LoopInvariants) {
             return None;
         }
         let mut plan = step.clone();

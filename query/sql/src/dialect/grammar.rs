@@ -8,6 +8,7 @@ use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
 
+use super::in_lists::{in_array, list_after_subquery};
 use super::overlap::{conjunction_or_overlap, is_overlap};
 use super::{element_targets, fuel, lambdas, mysql_operators, type_names};
 use crate::token::is_word;
@@ -68,6 +69,9 @@ impl StoaGrammar {
         if let Some((function, tokens)) = distance(parser) {
             (0..tokens).for_each(|_| parser.advance_token());
             return Some(parser.parse_subexpr(precedence).map(|right| crate::syntax::call(function, vec![expr.clone(), right])));
+        }
+        if let Some(list) = list_after_subquery(parser, expr) {
+            return Some(list);
         }
         if let Some(test) = is_json(parser, expr) {
             return Some(Ok(test));
@@ -229,7 +233,7 @@ fn is_power(parser: &Parser<'_>) -> bool {
 }
 
 /// The tokens of `[NOT] word` if that is next, and `follows` holds of the token behind it.
-fn operator(parser: &Parser<'_>, word: &str, follows: impl Fn(&Token) -> bool) -> Option<usize> {
+pub(super) fn operator(parser: &Parser<'_>, word: &str, follows: impl Fn(&Token) -> bool) -> Option<usize> {
     let is = |at: usize, wanted: &str| is_word(Some(&parser.peek_nth_token_ref(at).token), wanted);
     let at = usize::from(is(0, "NOT"));
     (is(at, word) && follows(&parser.peek_nth_token_ref(at + 1).token)).then_some(at + 1)
@@ -237,14 +241,6 @@ fn operator(parser: &Parser<'_>, word: &str, follows: impl Fn(&Token) -> bool) -
 
 fn glob(parser: &Parser<'_>) -> Option<usize> {
     operator(parser, "GLOB", |pattern| matches!(pattern, Token::SingleQuotedString(_)))
-}
-
-/// `IN` before an array in the place of a list in parentheses.
-fn in_array(parser: &Parser<'_>) -> Option<usize> {
-    operator(parser, "IN", |array| match array {
-        Token::Word(word) => !matches!(word.keyword, Keyword::UNNEST | Keyword::SELECT),
-        other => *other == Token::LBracket,
-    })
 }
 
 /// `a ** b`, `x [NOT] GLOB 'pattern'` and `x [NOT] IN array`.
