@@ -69,3 +69,13 @@ fn a_plan_is_shared_by_values_of_similar_selectivity() {
         assert_eq!(compilations(&[(6, 20), (1, 24_000), (4, 20)]), 0);
     });
 }
+
+#[test]
+fn one_outlying_key_does_not_shrink_a_join() {
+    embedded_and_on_leaves(|session| {
+        ok(session, "CREATE TABLE days AS SELECT i AS day, i // 365 AS year FROM range(8000) r (i); OPTIMIZE TABLE days FULL");
+        let sales = "SELECT CASE WHEN i = 0 THEN 7999 ELSE i % 300 END AS day FROM range(9000) r (i)";
+        ok(session, &format!("CREATE TABLE sales AS {sales}; OPTIMIZE TABLE sales FULL"));
+        assert!(estimate(session, "sales JOIN days USING (day) WHERE year = 0") > 4500.0);
+    });
+}

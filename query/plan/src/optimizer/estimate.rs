@@ -38,6 +38,9 @@ const UNKNOWN_ROWS: f64 = 1000.0;
 /// Rounds that a recursive query is thought to take.
 const ROUNDS: f64 = 10.0;
 
+/// A range of keys with more possible values per used one is probably stretched by an outlier.
+const MAX_KEY_SPACING: f64 = 16.0;
+
 /// What is thought of a column.
 #[derive(Clone, Debug)]
 pub struct ColumnEstimate {
@@ -177,7 +180,8 @@ impl Estimate {
         let (Some(probed), Some(key)) = (probed, key.as_column().and_then(|id| keys.columns.get(&id))) else { return 1.0 };
         let ranges = (probed.min.zip(probed.max), key.min.zip(key.max), key.density);
         let (Some((from, to)), Some((least, greatest)), Some(density)) = ranges else { return 1.0 };
-        if probed.distinct < 0.9 * probed.domain { 1.0 } else { density * (to.min(greatest) - from.max(least) + 1.0).max(1.0) }
+        let reach = density * (to.min(greatest) - from.max(least) + 1.0).max(1.0);
+        if probed.distinct < 0.9 * probed.domain || reach > MAX_KEY_SPACING * probed.distinct { 1.0 } else { reach }
     }
 
     /// Keeps the fraction `kept` of the rows: fewer values of each column survive.
