@@ -18,6 +18,8 @@
 
 pub mod bitpack;
 pub mod buckets;
+#[doc(hidden)]
+pub mod bytes;
 pub mod calendar;
 pub mod compare;
 pub mod distance;

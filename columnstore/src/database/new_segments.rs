@@ -10,16 +10,18 @@ use crate::definition::TableDef;
 use crate::disk::DiskFile;
 use crate::disk::reserve::Purpose;
 use crate::error::io_error;
-use crate::segment::{Claim, Segment, SegmentFormat, build_segment};
+use crate::segment::{Claim, ColumnSource, Segment, SegmentFormat, build_segment};
 use crate::table::Table;
 use crate::table::address::SEGMENTS;
-use crate::values::sizes::{pieces, slices};
+use crate::values::sizes::pieces;
 use crate::{Error, MAX_SEGMENT_ROWS, Result};
 
 /// The values of a new segment's file.
 #[derive(Clone, Copy)]
 pub(crate) struct Contents<'a> {
-    pub columns: &'a [ArrayRef],
+    pub rows: usize,
+    /// Columns that an index has are requested more than once.
+    pub column: ColumnSource<'a>,
     /// If they are only some columns: the segment that has the others, and their ordinals.
     pub patched: Option<(&'a Segment, &'a [u32])>,
 }
@@ -52,7 +54,8 @@ impl Database {
         let pieces = pieces(columns, self.options.segment_rows.min(MAX_SEGMENT_ROWS), self.options.segment_bytes);
         let mut segments = Vec::with_capacity(pieces.len());
         for rows in &pieces {
-            let contents = Contents { columns: &slices(columns, rows), patched: None };
+            let contents =
+                Contents { rows: rows.len(), column: &|at| Ok(columns[at].slice(rows.start, rows.len())), patched: None };
             segments.push(write_synced(self, (table, partition), contents, purpose)?);
         }
         if self.options.fsync && !segments.is_empty() {
@@ -92,7 +95,7 @@ impl Database {
         &self,
         def: &Arc<TableDef>,
         (id, claim): (u64, Claim),
-        Contents { columns, patched }: Contents<'_>,
+        Contents { rows, column, patched }: Contents<'_>,
         purpose: Purpose,
     ) -> Result<(Arc<Segment>, Box<dyn DiskFile>)> {
         let disk = &self.files.disk_for(purpose.max(super::headroom::of_rows(def)));
@@ -101,10 +104,10 @@ impl Database {
         let (path, held) = (claim.path.clone(), claim.hold()?);
         let ordinals = patched.map(|(_, ordinals)| ordinals.iter().map(|at| *at as usize));
         let some = ordinals.clone().map(|ordinals| Vec::from_iter(ordinals.map(|at| def.columns[at].clone())));
-        let built = build_segment(&**disk, &path, some.as_ref().unwrap_or(&def.columns), columns, format).inspect_err(|_| {
-            let _ = disk.remove(&path);
-        })?;
-        let rows = columns.first().map_or(0, Array::len);
+        let built =
+            build_segment(&**disk, &path, some.as_ref().unwrap_or(&def.columns), rows, column, format).inspect_err(|_| {
+                let _ = disk.remove(&path);
+            })?;
         let all = def.column_numbers();
         let numbers: Option<Arc<[u32]>> = ordinals.map(|ordinals| ordinals.map(|at| all[at]).collect());
         let segment = Segment::new(self.files.segment_disk(), id, rows, path, built.written, def, numbers.as_ref());
@@ -114,7 +117,7 @@ impl Database {
         self.files.upgrade_to(built.version, self.options.fsync)?;
         staging::announce(self, &segment);
         if patched.is_none() {
-            segment.index_files().write(columns);
+            segment.index_files().write(column);
         }
         Ok((segment, built.file))
     }

@@ -86,7 +86,8 @@ pub(super) fn write(
     let ordinals = written_columns(older, changed);
     let column = |at: &u32| step(|| overlaid(older, *at, &if changed.contains(at) { overlays(*at)? } else { vec![] }));
     let columns = older.checked_scan(|| ordinals.par_iter().map(column).collect::<Result<Vec<_>>>())?;
-    let contents = Contents { columns: &columns, patched: Some((older, &ordinals)) };
+    let rows = columns.first().map_or(0, arrow::array::Array::len);
+    let contents = Contents { rows, column: &|at| Ok(columns[at].clone()), patched: Some((older, &ordinals)) };
     let segment = write_synced(database, (table, partition), contents, Purpose::Growth)?;
     if database.options.fsync {
         database.sync_partition(table.id, partition).map_err(|error| database.explain_write_error(error))?;

@@ -138,7 +138,7 @@ fn long_strings_are_compressed_in_short_groups() {
         let text = |row: usize| (row % 11 != 3).then(|| format!("{:08x}é", rng.random::<u32>()).repeat(repeats + row % 3));
         let array: ArrayRef = Arc::new((0..rows).map(text).collect::<StringViewArray>());
         let values = Vec::from_iter(array.as_string_view().iter().map(|text| text.unwrap_or_default().as_bytes()));
-        assert_eq!(Grouping::BySize.rows(&values), group);
+        assert_eq!(Grouping::BySize.rows(values.len(), values.concat().len()), group);
         for encoding in [Encoding::Lz4, Encoding::Zstd] {
             let mut blob = estimate::compress(&array, encoding, &values, group).unwrap().bytes;
             assert!(cascade(encoding, array.data_type(), rows, &mut blob).unwrap(), "earlier releases cannot read it");

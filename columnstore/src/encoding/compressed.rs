@@ -76,13 +76,12 @@ pub(super) enum Grouping {
 }
 
 impl Grouping {
-    /// The rows of a group of these strings.
-    pub(super) fn rows(self, values: &[&[u8]]) -> usize {
+    /// The rows of a group of `count` strings with so many bytes in all.
+    pub(super) fn rows(self, count: usize, bytes: usize) -> usize {
         if self == Grouping::Blocks {
             return PACKED;
         }
-        let bytes: usize = values.iter().map(|value| value.len()).sum();
-        1 << (GROUP_BYTES * values.len() / bytes.max(1)).clamp(1, PACKED).ilog2()
+        1 << (GROUP_BYTES * count / bytes.max(1)).clamp(1, PACKED).ilog2()
     }
 }
 

@@ -6,27 +6,31 @@
 //! ```
 //! Entries are sorted, so that a range of values is a range of codes. The code of a NULL row is its predecessor's.
 
+use std::borrow::Cow;
+use std::cmp::Ordering;
 use std::hash::{BuildHasher, Hasher};
 use std::ops::Range;
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, DictionaryArray, UInt32Array};
+use arrow::array::{Array, ArrayRef, DictionaryArray, StringViewArray, UInt32Array};
 use arrow::buffer::{NullBuffer, ScalarBuffer};
 use arrow::datatypes::{DataType, UInt32Type};
 use hashbrown::{DefaultHashBuilder, HashTable};
 use stoa_kernels::bitpack::Affine;
+use stoa_kernels::bytes::same;
+use stoa_kernels::elementwise;
+use stoa_kernels::views::{INLINE, bytes_of};
 
 use super::condition::Kind;
 use super::entries;
 use super::layout::{self, Reader};
 use super::packed::{self, PackedBlocks};
-use super::values::Keys;
+use super::values::{Keys, filled};
 use super::width::{PACKED, WORDS};
 use super::{Encoded, estimate};
 use crate::Result;
 use crate::cache::Charged;
 use crate::disk::paged::Section;
-use crate::values::bytes::equal;
 
 /// After this many equal values, the next one is expected to be equal too.
 const LONG_RUN: usize = 8;
@@ -51,43 +55,79 @@ pub(super) struct Distinct {
 pub(super) fn distinct(keys: &Keys<'_>, limit: usize) -> Option<Distinct> {
     let state = DefaultHashBuilder::default();
     match keys {
-        Keys::Narrow(values) => distinct_of(values, limit, |value| state.hash_one(value), |a, b| a == b),
-        Keys::Wide(values) => distinct_of(values, limit, |value| state.hash_one(value), |a, b| a == b),
-        Keys::Bytes(values) => distinct_strings(values, limit),
+        Keys::Narrow(values) => match elementwise::extremes(values) {
+            Some((min, max)) if max - min < values.len() as u64 => distinct_in_range(values, min, max, limit),
+            _ => distinct_of(values, limit, |value| hash_integer(&state, (*value).into()), |a, b| a == b, Ord::cmp),
+        },
+        Keys::Wide(values) => distinct_of(values, limit, |value| hash_integer(&state, *value as u128), |a, b| a == b, Ord::cmp),
+        Keys::Bytes(values) => distinct_of(values, limit, |value| hash_bytes(&state, value), |a, b| same(a, b), Ord::cmp),
     }
 }
 
-/// [`distinct`] for strings.
-pub(super) fn distinct_strings(values: &[&[u8]], limit: usize) -> Option<Distinct> {
-    let state = DefaultHashBuilder::default();
-    let hash = |value: &[u8]| {
-        let mut hasher = state.build_hasher();
-        hasher.write(value);
-        hasher.finish()
-    };
-    distinct_of(values, limit, hash, equal)
+/// [`distinct`] for an array of strings. It works on the views, which hold short strings.
+pub(super) fn distinct_strings(strings: &StringViewArray, limit: usize) -> Option<Distinct> {
+    let (state, buffers) = (DefaultHashBuilder::default(), strings.data_buffers());
+    let is_inline = |view: &u128| *view as u32 <= INLINE;
+    distinct_of(
+        &filled(Cow::Borrowed(&strings.views()[..]), strings.nulls()),
+        limit,
+        #[inline(always)]
+        |view| if is_inline(view) { hash_integer(&state, *view) } else { hash_bytes(&state, bytes_of(view, buffers)) },
+        #[inline(always)]
+        |a, b| a == b || *a as u64 == *b as u64 && same(bytes_of(a, buffers), bytes_of(b, buffers)),
+        |a, b| bytes_of(a, buffers).cmp(bytes_of(b, buffers)),
+    )
 }
 
-fn distinct_of<T: Copy + Ord>(
+#[inline(always)]
+fn hash_integer(state: &DefaultHashBuilder, value: u128) -> u64 {
+    let mut hasher = state.build_hasher();
+    hasher.write_u128(value);
+    hasher.finish()
+}
+
+#[inline(always)]
+fn hash_bytes(state: &DefaultHashBuilder, value: &[u8]) -> u64 {
+    let mut hasher = state.build_hasher();
+    hasher.write(value);
+    hasher.finish()
+}
+
+/// [`distinct`] by an array with a slot for each value from `min` to `max`, which needs neither hashing nor sorting.
+fn distinct_in_range(values: &[u64], min: u64, max: u64, limit: usize) -> Option<Distinct> {
+    const ABSENT: u32 = u32::MAX;
+    let mut slots = vec![ABSENT; (max - min) as usize + 1];
+    for (row, value) in values.iter().enumerate().rev() {
+        slots[(value - min) as usize] = row as u32;
+    }
+    // Each slot trades its first row for its code.
+    let present = slots.iter_mut().filter(|slot| **slot != ABSENT);
+    let rows: Vec<u32> = present.zip(0..).map(|(slot, code)| std::mem::replace(slot, code)).collect();
+    (rows.len() <= limit)
+        .then(|| Distinct { rows, codes: elementwise::map(values, |value| slots[(value - min) as usize].into()) })
+}
+
+fn distinct_of<T: Copy>(
     values: &[T],
     limit: usize,
-    hash: impl Fn(T) -> u64,
-    equal: impl Fn(T, T) -> bool,
+    hash: impl Fn(&T) -> u64,
+    equal: impl Fn(&T, &T) -> bool,
+    order: impl Fn(&T, &T) -> Ordering,
 ) -> Option<Distinct> {
     let mut table: HashTable<(T, u32)> = HashTable::new();
     let mut rows = Vec::new();
     let mut codes: Vec<u64> = Vec::with_capacity(values.len());
     // Comparing with the previous value pays in long runs. Elsewhere its branch is mispredicted.
     let (mut code, mut run) = (0, 0);
-    for (row, &value) in values.iter().enumerate() {
-        if run < LONG_RUN || !equal(values[row - 1], value) {
+    for (row, value) in values.iter().enumerate() {
+        if run < LONG_RUN || !equal(&values[row - 1], value) {
             let (previous, own_hash) = (code, hash(value));
-            if let Some((_, known)) = table.find(own_hash, |(known, _)| equal(*known, value)) {
+            if let Some((_, known)) = table.find(own_hash, |(known, _)| equal(known, value)) {
                 code = *known;
             } else if rows.len() < limit {
                 code = rows.len() as u32;
                 rows.push(row as u32);
-                table.insert_unique(own_hash, (value, code), |(known, _)| hash(*known));
+                table.insert_unique(own_hash, (*value, code), |(known, _)| hash(known));
             } else {
                 return None;
             }
@@ -96,7 +136,7 @@ fn distinct_of<T: Copy + Ord>(
         codes.push(u64::from(code));
     }
     let mut entries: Vec<(T, u32)> = rows.iter().map(|row| values[*row as usize]).zip(0..).collect();
-    entries.sort_unstable_by_key(|(value, _)| *value);
+    entries.sort_unstable_by(|(a, _), (b, _)| order(a, b));
     let order: Vec<u32> = entries.iter().map(|(_, code)| *code).collect();
     let mut rank = vec![0u64; rows.len()];
     order.iter().enumerate().for_each(|(new, &old)| rank[old as usize] = new as u64);

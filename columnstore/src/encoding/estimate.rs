@@ -1,6 +1,7 @@
 //! Encoding selection by cost: the size of every candidate, known exactly for numbers and from samples for strings, times a
 //! penalty for the cost of reading.
 
+use std::borrow::Cow;
 use std::cell::LazyCell;
 
 use arrow::array::{Array, ArrayRef, AsArray};
@@ -11,7 +12,7 @@ use super::compressed::{self, Codec, Grouping};
 use super::condition::Kind;
 use super::nulls::Nulls;
 use super::residual::Residuals;
-use super::values::{Keys, keys, residuals, strings};
+use super::values::{Keys, filled, keys, lengths, residuals, strings, strings_of};
 use super::width::PACKED;
 use super::{Encoded, Encoding, bitpacked, constant, delta, dictionary, float, fsst, nested, packed, plain, runlength, uuid};
 use crate::{Error, Result};
@@ -116,7 +117,7 @@ pub(crate) fn encode_validity(encoding: Encoding, array: &ArrayRef) -> Result<En
 /// Encodes a UUID column: as a dictionary if that pays, otherwise as 16 bytes per row unless most rows are NULL.
 pub(crate) fn encode_uuids(array: &ArrayRef) -> Result<Encoded> {
     let Some(fixed) = encode_as(Encoding::Uuid, array)? else { return encode(array) };
-    let general = strings(array).is_some_and(|values| texts_repeat(&values)).then(|| encode(array)).transpose()?;
+    let general = texts_repeat(array).then(|| encode(array)).transpose()?;
     Ok(general.filter(|general| general.bytes.len() < fixed.bytes.len()).unwrap_or(fixed))
 }
 
@@ -195,16 +196,7 @@ fn scaled(array: &ArrayRef, kind: Kind) -> Result<Option<float::Scaled>> {
     if kind != Kind::Float64 {
         return Ok(None);
     }
-    let floats = array.as_primitive::<Float64Type>();
-    let mut last = floats.iter().flatten().next().unwrap_or(0.0);
-    let values: Vec<f64> = floats
-        .iter()
-        .map(|value| {
-            last = value.unwrap_or(last);
-            last
-        })
-        .collect();
-    Ok(float::scale(&values))
+    Ok(float::scale(&filled(Cow::Borrowed(&array.as_primitive::<Float64Type>().values()[..]), array.nulls())))
 }
 
 fn scaled_float(array: &ArrayRef, scaled: &float::Scaled) -> Result<Encoded> {
@@ -261,24 +253,26 @@ const DRAWN: usize = 4096;
 
 /// Whether a column of strings may have few enough distinct values for a dictionary: as many of the values drawn came before as do of
 /// [`DICTIONARY_LIMIT`] values that are equally frequent. The places are random, since equal steps miss values that come round.
-pub(super) fn texts_repeat(values: &[&[u8]]) -> bool {
-    if values.len() <= 2 * DRAWN {
-        return repeats(values);
+pub(super) fn texts_repeat(array: &ArrayRef) -> bool {
+    let all = array.len();
+    if all <= 2 * DRAWN {
+        return strings(array).is_some_and(|values| repeats(&values));
     }
-    let (mut place, mut drawn) = (0x5DEE_CE66_u64, vec![0u64; values.len().div_ceil(64)]);
+    let (mut place, mut drawn) = (0x5DEE_CE66_u64, vec![0u64; all.div_ceil(64)]);
     let mut draw = || {
         place = place.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        let row = (((place >> 32) * values.len() as u64) >> 32) as usize;
+        let row = (((place >> 32) * all as u64) >> 32) as usize;
         drawn[row / 64] |= 1 << (row % 64);
-        values[row]
+        row
     };
     // Repeats grow with the square of the draws, so a short column needs fewer.
-    let draws = DRAWN.min(10 * values.len().isqrt());
-    let distinct: HashSet<&[u8]> = (0..draws).map(|_| draw()).collect();
+    let draws = DRAWN.min(10 * all.isqrt());
+    let Some(values) = strings_of(array, (0..draws).map(|_| draw())) else { return false };
+    let distinct: HashSet<&[u8]> = values.into_iter().collect();
     // A short column has many rows drawn twice, which proves nothing. A dictionary needs two rows per value, and those give twice
     // this many repeats among different rows.
     let rows = stoa_kernels::mask::popcount(&drawn);
-    let least_repeats = rows * rows / (4 * values.len());
+    let least_repeats = rows * rows / (4 * all);
     rows - distinct.len() >= least_repeats && draws - distinct.len() >= draws * draws / (2 * DICTIONARY_LIMIT)
 }
 
@@ -389,7 +383,7 @@ fn floats(array: &ArrayRef, kind: Kind) -> Result<Option<Encoded>> {
 
 /// Some blocks from all over a column of strings, which predict its compressed size.
 struct Sample<'a> {
-    blocks: Vec<&'a [&'a [u8]]>,
+    blocks: Vec<Vec<&'a [u8]>>,
     /// The bytes of all strings of the column, and of their lengths.
     total: usize,
     framing: usize,
@@ -398,19 +392,17 @@ struct Sample<'a> {
 }
 
 impl<'a> Sample<'a> {
-    fn of(values: &'a [&'a [u8]], grouping: Grouping) -> Sample<'a> {
-        let lengths: Vec<u64> = values.iter().map(|v| v.len() as u64).collect();
-        let blocks = values.chunks(PACKED).step_by(values.len().div_ceil(PACKED).div_ceil(4)).collect();
-        Sample {
-            blocks,
-            total: lengths.iter().sum::<u64>() as usize,
-            framing: packed::size(&lengths, true),
-            group: grouping.rows(values),
-        }
+    /// `None` unless the array has strings.
+    fn of(array: &'a ArrayRef, grouping: Grouping) -> Option<Sample<'a>> {
+        let (rows, lengths) = (array.len(), lengths(array)?);
+        let starts = (0..rows).step_by(PACKED * rows.div_ceil(PACKED).div_ceil(4));
+        let blocks = starts.map(|start| strings_of(array, start..rows.min(start + PACKED))).collect::<Option<_>>()?;
+        let total = lengths.iter().sum::<u64>() as usize;
+        Some(Sample { blocks, total, framing: packed::size(&lengths, true), group: grouping.rows(rows, total) })
     }
 
     fn sum(&self, size: impl Fn(&[u8]) -> usize) -> usize {
-        self.blocks.iter().copied().flatten().map(|value| size(value)).sum()
+        self.blocks.iter().flatten().map(|value| size(value)).sum()
     }
 
     fn has_small_blocks(&self) -> bool {
@@ -435,8 +427,8 @@ impl<'a> Sample<'a> {
 
 /// The strings of a dictionary with zstd, if that pays against `rival` bytes. Entries of this encoding need format version 5.
 pub(super) fn compress_entries(array: &ArrayRef, rival: usize) -> Result<Option<Encoded>> {
-    let Some(values) = strings(array) else { return Ok(None) };
-    let (sample, pays) = (Sample::of(&values, Grouping::Blocks), |bytes: usize| expansion_pays(bytes, values.len(), rival));
+    let Some(sample) = Sample::of(array, Grouping::Blocks) else { return Ok(None) };
+    let pays = |bytes: usize| expansion_pays(bytes, array.len(), rival);
     if !sample.has_small_blocks() || !pays(sample.compressed_size(Codec::Zstd)?) {
         return Ok(None);
     }
@@ -444,22 +436,25 @@ pub(super) fn compress_entries(array: &ArrayRef, rival: usize) -> Result<Option<
 }
 
 /// The distinct values among the [`strings`] of an array, if they are few enough for a dictionary.
-fn distinct_texts(array: &ArrayRef, values: &[&[u8]]) -> Result<Option<dictionary::Distinct>> {
-    let filled = (array.null_count() > 0).then(|| keys(array)).transpose()?;
-    let values = if let Some(Keys::Bytes(filled)) = &filled { filled } else { values };
-    let limit = DICTIONARY_LIMIT.min(values.len().div_ceil(2));
-    Ok(if texts_repeat(values) { dictionary::distinct_strings(values, limit) } else { None })
+fn distinct_texts(array: &ArrayRef) -> Result<Option<dictionary::Distinct>> {
+    let limit = DICTIONARY_LIMIT.min(array.len().div_ceil(2));
+    Ok(match array.as_string_view_opt() {
+        _ if !texts_repeat(array) => None,
+        Some(strings) => dictionary::distinct_strings(strings, limit),
+        None => dictionary::distinct(&keys(array)?, limit),
+    })
 }
 
 fn texts(array: &ArrayRef, grouping: Grouping) -> Result<Option<Encoded>> {
-    let Some(values) = strings(array) else { return Ok(None) };
-    let distinct = distinct_texts(array, &values)?;
+    let distinct = distinct_texts(array)?;
     if distinct.as_ref().is_some_and(|distinct| distinct.rows.len() == 1) {
         return constant_blob(array).map(Some);
     }
-    let sample = Sample::of(&values, grouping);
+    let Some(sample) = Sample::of(array, grouping) else { return Ok(None) };
+    // A dictionary needs only the sample.
+    let values = LazyCell::new(|| strings(array).unwrap_or_default());
     let plain_size = sample.total + sample.framing;
-    let is_bulky = sample.total >= BULKY && sample.total >= values.len() * 32;
+    let is_bulky = sample.total >= BULKY && sample.total >= array.len() * 32;
     let compressor = LazyCell::new(|| fsst::train(&values));
     let fsst_size =
         LazyCell::new(|| sample.fsst_size(sample.blocks.iter().map(|block| fsst::compressed_bytes(block, &compressor)).sum()));
@@ -469,7 +464,7 @@ fn texts(array: &ArrayRef, grouping: Grouping) -> Result<Option<Encoded>> {
         let size = dictionary::size(&entries, &distinct);
         // A symbol has at most 8 bytes. This bound usually saves the training.
         let least_fsst_size = sample.fsst_size(sample.sum(|value| value.len().div_ceil(8)));
-        if (size < plain_size || values.len() > DICTIONARY_LIMIT)
+        if (size < plain_size || array.len() > DICTIONARY_LIMIT)
             && (size < 2 * least_fsst_size || size < 2 * *fsst_size)
             // Only the entries count here. Zstd always beats the codes of long runs, but those are at most 1/16 of bulky strings.
             && (!is_bulky || entries.bytes.len() < 2 * sample.compressed_size(Codec::Zstd)?)

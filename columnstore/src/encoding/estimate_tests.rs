@@ -35,8 +35,7 @@ fn zstd_is_chosen_only_for_strings_that_rarely_repeat() {
 fn a_row_drawn_twice_is_no_repeat() {
     for rows in [10_000u32, 50_000] {
         for distinct in [3, rows / 2, rows] {
-            let texts: Vec<String> = (0..rows).map(|row| (row % distinct).to_string()).collect();
-            let values: Vec<&[u8]> = texts.iter().map(String::as_bytes).collect();
+            let values: ArrayRef = Arc::new(StringViewArray::from_iter_values((0..rows).map(|row| (row % distinct).to_string())));
             assert_eq!(estimate::texts_repeat(&values), distinct < rows, "{distinct} of {rows}");
         }
     }

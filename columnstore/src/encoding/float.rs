@@ -19,6 +19,8 @@ use crate::cache::Charged;
 
 /// Powers of ten that a double holds exactly and that are tried.
 const EXPONENTS: u8 = 15;
+/// Stands for a value without an [`integer`].
+const EXCEPTION: i64 = i64::MIN;
 
 /// Doubles as scaled integers.
 #[derive(Debug)]
@@ -30,13 +32,11 @@ pub(super) struct Scaled {
 }
 
 /// The integer from which a reader gets the very bits of the value: there is none for NaN and for -0.0, which no integer is.
+#[inline(always)]
 fn integer(value: f64, power: f64) -> Option<i64> {
-    let scaled = (value * power).round();
-    if scaled.abs() >= 9_007_199_254_740_992.0 {
-        return None;
-    }
-    let integer = scaled as i64;
-    (integer as f64 / power).to_bits().eq(&value.to_bits()).then_some(integer)
+    // The sum turns -0.0 into 0.0, as the conversion to an integer does.
+    let scaled = (value * power).round() + 0.0;
+    ((scaled.abs() < 9_007_199_254_740_992.0) & ((scaled / power).to_bits() == value.to_bits())).then_some(scaled as i64)
 }
 
 /// Scales doubles, of which NULL rows are filled; `None` if more than one in ten would be an exception.
@@ -49,16 +49,16 @@ pub(super) fn scale(values: &[f64]) -> Option<Scaled> {
         return None;
     }
     let power = 10f64.powi(exponent.into());
-    let (mut rows, mut exceptions, mut integers) = (Vec::new(), Vec::new(), Vec::with_capacity(values.len()));
-    let mut last = values.iter().find_map(|&v| integer(v, power)).unwrap_or(0);
-    for (row, &value) in values.iter().enumerate() {
-        if let Some(scaled) = integer(value, power) {
-            last = scaled;
-        } else {
+    let (mut rows, mut exceptions) = (Vec::new(), Vec::new());
+    let mut integers = elementwise::map(values, move |value| integer(value, power).unwrap_or(EXCEPTION));
+    let mut last = integers.iter().copied().find(|integer| *integer != EXCEPTION).unwrap_or(0);
+    for (row, integer) in integers.iter_mut().enumerate() {
+        if *integer == EXCEPTION {
             rows.push(row as u32);
-            exceptions.push(value.to_bits());
+            exceptions.push(values[row].to_bits());
+            *integer = last;
         }
-        integers.push(last);
+        last = *integer;
     }
     if rows.len() > values.len() / 10 {
         return None;

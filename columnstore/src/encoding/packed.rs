@@ -36,8 +36,11 @@ enum Data {
 
 /// The base and width that a block gets.
 fn frame(values: &[u64], rebase: bool) -> (u64, u8) {
-    let (min, max) = values.iter().fold((u64::MAX, 0), |(min, max), &v| (min.min(v), max.max(v)));
-    let base = if rebase { min } else { 0 };
+    // Without a base, the union of all bits has the width of the maximum.
+    let (base, max) = match rebase {
+        true => elementwise::extremes(values).unwrap_or_default(),
+        false => (0, elementwise::fold(values, 0, |bits, value| bits | value)),
+    };
     (base, bitpack::width_of(max - base) as u8)
 }
 

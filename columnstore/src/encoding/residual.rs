@@ -33,35 +33,56 @@ pub(super) struct Residuals {
 
 impl Residuals {
     /// From integers whose range fits 64 bits.
-    pub(super) fn new<T: Copy + Into<i128>>(values: &[T]) -> Option<Residuals> {
-        let (mut min, mut max) = (i128::MAX, i128::MIN);
-        for &value in values {
-            let value = value.into();
-            min = min.min(value);
-            max = max.max(value);
+    pub(super) fn new<T: Copy + Ord + Into<i128>>(values: &[T]) -> Option<Residuals> {
+        let (min, max) = elementwise::extremes(values)?;
+        let base: i128 = min.into();
+        u64::try_from(max.into().checked_sub(base)?).ok()?;
+        let residual = move |value: T| (value.into() as u64).wrapping_sub(base as u64);
+        let divisor = ExactDivisor::common(values.iter().map(|value| residual(*value)));
+        let values = match divisor.divisor {
+            1 => elementwise::map(values, residual),
+            _ => elementwise::map(values, move |value| divisor.quotient(residual(value))),
+        };
+        Some(Residuals { frame: Frame { base, divisor: divisor.divisor }, values })
+    }
+}
+
+/// Divides multiples of a number by a multiplication with its modular inverse (Warren, "Hacker's Delight", 10-16 and 10-17).
+#[derive(Clone, Copy)]
+struct ExactDivisor {
+    divisor: u64,
+    /// The inverse of its odd part.
+    inverse: u64,
+    /// Any value that is not a multiple gives a larger quotient.
+    max_quotient: u64,
+}
+
+impl ExactDivisor {
+    fn new(divisor: u64) -> ExactDivisor {
+        let odd = divisor >> divisor.trailing_zeros();
+        // Each step of Newton's method doubles the correct bits, of which an odd number has three.
+        let inverse = (0..5).fold(odd, |inverse, _| inverse.wrapping_mul(2u64.wrapping_sub(odd.wrapping_mul(inverse))));
+        ExactDivisor { divisor, inverse, max_quotient: u64::MAX / divisor }
+    }
+
+    /// The greatest common divisor; 1 if all values are 0.
+    fn common(mut values: impl Iterator<Item = u64>) -> ExactDivisor {
+        let mut common = ExactDivisor::new(values.find(|value| *value != 0).unwrap_or(1));
+        while common.divisor > 1
+            && let Some(other) = values.find(|value| common.quotient(*value) > common.max_quotient)
+        {
+            common = ExactDivisor::new(gcd(common.divisor, other));
         }
-        if values.is_empty() || u64::try_from(max.checked_sub(min)?).is_err() {
-            return None;
-        }
-        let mut residuals: Vec<u64> = values.iter().map(|&v| (v.into() - min) as u64).collect();
-        let mut divisor = 0;
-        for &value in &residuals {
-            divisor = gcd(divisor, value);
-            if divisor == 1 {
-                break;
-            }
-        }
-        if divisor > 1 {
-            residuals.iter_mut().for_each(|v| *v /= divisor);
-        }
-        Some(Residuals { frame: Frame { base: min, divisor: divisor.max(1) }, values: residuals })
+        common
+    }
+
+    #[inline(always)]
+    fn quotient(self, multiple: u64) -> u64 {
+        multiple.wrapping_mul(self.inverse).rotate_right(self.divisor.trailing_zeros())
     }
 }
 
 fn gcd(mut a: u64, mut b: u64) -> u64 {
-    if a == 1 {
-        return 1;
-    }
     while b != 0 {
         (a, b) = (b, a % b);
     }

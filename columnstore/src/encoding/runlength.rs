@@ -10,6 +10,7 @@ use arrow::buffer::NullBuffer;
 use arrow::datatypes::DataType;
 use stoa_kernels::filter::Fixed;
 use stoa_kernels::runs::RunStarts;
+use stoa_kernels::{elementwise, mask};
 
 use super::condition::Kind;
 use super::entries::{self, EntryOfRows, EntrySet};
@@ -64,7 +65,12 @@ pub(super) fn count(keys: &Keys<'_>) -> usize {
         values.len() - values.windows(2).filter(|pair| pair[0] == pair[1]).count()
     }
     match keys {
-        Keys::Narrow(values) => of(values),
+        Keys::Narrow(values) if let Some(later) = values.get(1..) => {
+            let mut changes = vec![0; later.len().div_ceil(64)];
+            elementwise::test_pairs(&values[..later.len()], later, &mut changes, |value, next| value != next);
+            1 + mask::popcount(&changes)
+        }
+        Keys::Narrow(_) => 0,
         Keys::Wide(values) => of(values),
         Keys::Bytes(values) => of(values),
     }

@@ -8,10 +8,11 @@ use arrow::array::{
 };
 use arrow::buffer::{BooleanBuffer, Buffer, NullBuffer, OffsetBuffer, ScalarBuffer};
 use arrow::datatypes::{ArrowNativeType, ArrowPrimitiveType, DataType, Float32Type, Float64Type};
-use stoa_kernels::views::view;
+use stoa_kernels::views::{bytes_of, view};
 use stoa_kernels::{elementwise, mask};
 
 use super::condition::{Condition, Kind, float_key};
+use super::residual::Residuals;
 use super::text::Slices;
 use crate::predicate::ValueFunction;
 use crate::{Error, Result};
@@ -131,32 +132,19 @@ const SIGN: u64 = 1 << 63;
 
 /// The values of an array as keys.
 pub(super) fn keys(array: &ArrayRef) -> Result<Keys<'_>> {
-    let nulls = array.nulls().filter(|n| n.null_count() > 0);
+    fn owned<T: Copy>(values: Vec<T>, array: &ArrayRef) -> Vec<T> {
+        filled(Cow::Owned(values), array.nulls()).into_owned()
+    }
+    let narrow = |values: Vec<u64>| Keys::Narrow(owned(values, array));
     Ok(match array.data_type() {
-        DataType::Boolean => {
-            let bits = array.as_boolean().values();
-            Keys::Narrow(filled((0..array.len()).map(|i| u64::from(bits.value(i))), nulls))
-        }
-        DataType::Decimal128(..) => Keys::Wide(filled(native::<i128>(array).iter().copied(), nulls)),
-        DataType::Utf8View => {
-            let strings = array.as_string_view();
-            Keys::Bytes(filled((0..array.len()).map(|i| strings.value(i).as_bytes()), nulls))
-        }
-        DataType::Binary => {
-            let strings = array.as_binary::<i32>();
-            Keys::Bytes(filled((0..array.len()).map(|i| strings.value(i)), nulls))
-        }
-        DataType::Float32 => {
-            let floats = array.as_primitive::<Float32Type>().values();
-            // Distinct bits must stay distinct, which widening a signalling NaN does not promise: order the bits themselves.
-            Keys::Narrow(filled(floats.iter().map(|v| float32_key(*v)), nulls))
-        }
-        DataType::Float64 => {
-            let floats = array.as_primitive::<Float64Type>().values();
-            Keys::Narrow(filled(floats.iter().map(|v| float_key(*v) as u64 ^ SIGN), nulls))
-        }
-        DataType::UInt64 => Keys::Narrow(filled(native::<u64>(array).iter().copied(), nulls)),
-        _ => Keys::Narrow(filled(narrow_ints(array)?.into_iter().map(|v| v as u64 ^ SIGN), nulls)),
+        DataType::Boolean => narrow(array.as_boolean().values().iter().map(u64::from).collect()),
+        DataType::Decimal128(..) => Keys::Wide(owned(native::<i128>(array).to_vec(), array)),
+        DataType::Utf8View | DataType::Binary => Keys::Bytes(owned(strings(array).unwrap_or_default(), array)),
+        // Distinct bits must stay distinct, which widening a signalling NaN does not promise: order the bits themselves.
+        DataType::Float32 => narrow(elementwise::map(&native(array), float32_key)),
+        DataType::Float64 => narrow(elementwise::map(&native(array), |value| float_key(value) as u64 ^ SIGN)),
+        DataType::UInt64 => narrow(native::<u64>(array).to_vec()),
+        _ => narrow(narrow_ints(array)?.into_iter().map(|value| value as u64 ^ SIGN).collect()),
     })
 }
 
@@ -166,28 +154,19 @@ fn float32_key(value: f32) -> u64 {
 }
 
 /// Replaces values of NULL rows by the value before them, or by the first that there is.
-fn filled<T: Copy>(values: impl Iterator<Item = T>, nulls: Option<&NullBuffer>) -> Vec<T> {
-    let mut values: Vec<T> = values.collect();
-    let Some(nulls) = nulls else { return values };
-    let Some(mut last) = nulls.valid_indices().next().map(|row| values[row]) else {
-        if let Some(first) = values.first().copied() {
-            values.fill(first);
-        }
-        return values;
-    };
-    for (row, value) in values.iter_mut().enumerate() {
-        if nulls.is_null(row) {
-            *value = last;
-        }
-        last = *value;
+pub(super) fn filled<'a, T: Copy>(mut values: Cow<'a, [T]>, nulls: Option<&NullBuffer>) -> Cow<'a, [T]> {
+    let Some(nulls) = nulls.filter(|nulls| nulls.null_count() > 0) else { return values };
+    let (all, first) = (values.to_mut(), nulls.valid_indices().next().unwrap_or(0));
+    for row in (!nulls.inner()).set_indices() {
+        all[row] = all[row.checked_sub(1).unwrap_or(first)];
     }
     values
 }
 
 /// The values of an array's native type. The caller knows the type's width.
-pub(super) fn native<T: ArrowNativeType>(array: &ArrayRef) -> Cow<'_, [T]> {
+pub(super) fn native<T: ArrowNativeType>(array: &ArrayRef) -> ScalarBuffer<T> {
     let data = array.to_data();
-    Cow::Owned(data.buffer::<T>(0)[..array.len()].to_vec())
+    ScalarBuffer::new(data.buffers()[0].clone(), data.offset(), data.len())
 }
 
 /// Integers of up to 64 bits that fit `i64`.
@@ -212,36 +191,48 @@ pub(super) fn narrow_ints(array: &ArrayRef) -> Result<Vec<i64>> {
 }
 
 /// Integers for packing: NULL rows filled, `None` if the column is not one of integers or their range is above 64 bits.
-pub(super) fn residuals(array: &ArrayRef) -> Option<super::residual::Residuals> {
-    let Kind::Int { .. } = Kind::of(array.data_type())? else { return None };
-    match keys(array).ok()? {
-        Keys::Wide(values) => super::residual::Residuals::new(&values),
-        Keys::Narrow(values) => {
-            let mut residuals = super::residual::Residuals::new(&values)?;
-            if *array.data_type() != DataType::UInt64 {
-                residuals.frame.base -= i128::from(SIGN);
-            }
-            Some(residuals)
-        }
-        Keys::Bytes(_) => None,
+pub(super) fn residuals(array: &ArrayRef) -> Option<Residuals> {
+    fn of<T: ArrowNativeType + Ord + Into<i128>>(array: &ArrayRef) -> Option<Residuals> {
+        Residuals::new(&filled(Cow::Borrowed(&native::<T>(array)[..]), array.nulls()))
+    }
+    let Kind::Int { bytes, signed } = Kind::of(array.data_type())? else { return None };
+    match (bytes, signed) {
+        (1, true) => of::<i8>(array),
+        (2, true) => of::<i16>(array),
+        (4, true) => of::<i32>(array),
+        (8, true) => of::<i64>(array),
+        (1, false) => of::<u8>(array),
+        (2, false) => of::<u16>(array),
+        (4, false) => of::<u32>(array),
+        (8, false) => of::<u64>(array),
+        _ => of::<i128>(array),
     }
 }
 
 /// The strings of a column, empty where NULL.
 pub(super) fn strings(array: &ArrayRef) -> Option<Vec<&[u8]>> {
+    strings_of(array, 0..array.len())
+}
+
+/// The same for some rows.
+pub(super) fn strings_of(array: &ArrayRef, rows: impl Iterator<Item = usize>) -> Option<Vec<&[u8]>> {
     let nulls = array.nulls();
     let value = |row: usize, bytes| if nulls.is_some_and(|nulls| nulls.is_null(row)) { &b""[..] } else { bytes };
-    match array.data_type() {
-        DataType::Utf8View => {
-            let strings = array.as_string_view();
-            Some((0..array.len()).map(|i| value(i, strings.value(i).as_bytes())).collect())
-        }
-        DataType::Binary => {
-            let strings = array.as_binary::<i32>();
-            Some((0..array.len()).map(|i| value(i, strings.value(i))).collect())
-        }
-        _ => None,
+    if let Some(strings) = array.as_string_view_opt() {
+        let (views, buffers) = (&strings.views()[..], strings.data_buffers());
+        return Some(rows.map(|row| value(row, bytes_of(&views[row], buffers))).collect());
     }
+    array.as_binary_opt::<i32>().map(|strings| rows.map(|row| value(row, strings.value(row))).collect())
+}
+
+/// The lengths of [`strings`].
+pub(super) fn lengths(array: &ArrayRef) -> Option<Vec<u64>> {
+    let mut lengths: Vec<u64> = match array.as_string_view_opt() {
+        Some(strings) => elementwise::map(strings.views(), |view| u64::from(view as u32)),
+        None => array.as_binary_opt::<i32>()?.offsets().lengths().map(|length| length as u64).collect(),
+    };
+    array.nulls().inspect(|nulls| (!nulls.inner()).set_indices().for_each(|row| lengths[row] = 0));
+    Some(lengths)
 }
 
 /// The values that a function lets pass, where NULL is no.

@@ -19,7 +19,7 @@ use arrow::array::{Array, ArrayRef, UInt32Array};
 use arrow::datatypes::DataType;
 use roaring::RoaringBitmap;
 
-use super::summary::{Codes, NULL_CODE};
+use super::distinct::{Codes, NULL_CODE};
 use crate::cache::Charged;
 use crate::disk::paged::Section;
 use crate::encoding::{Encoded, EncodedColumn, Encoding, encode};
@@ -39,26 +39,29 @@ const HEADER: usize = 16;
 const ENTRY: usize = 8;
 const INDEX_MISMATCH: &str = "its bitmap index does not match its checksum";
 
-/// The size that the bitmaps of these codes will have, without building them. A Roaring container of 2^16 rows holds a value's rows
+/// Whether the index of these codes has at most `limit` bytes, without building it. A Roaring container of 2^16 rows holds a value's rows
 /// as an array (2 bytes a row), as runs (4 bytes a run) or as bits (8 KiB).
-pub(crate) fn estimate_bytes(codes: &Codes) -> usize {
+pub(crate) fn fits(codes: &Codes, limit: usize) -> bool {
     let values = codes.representatives.len();
     let mut total = HEADER + values * ENTRY;
-    let (mut rows, mut runs) = (vec![0usize; values], vec![0usize; values]);
-    for chunk in codes.codes.chunks(1 << 16) {
-        rows.fill(0);
-        runs.fill(0);
+    // For each value, its runs in the high half and its rows in the low half.
+    let mut counts = vec![0u64; values];
+    let mut containers = codes.codes.chunks(1 << 16);
+    while total <= limit
+        && let Some(container) = containers.next()
+    {
+        counts.fill(0);
         let mut last = NULL_CODE;
-        for &code in chunk {
-            if let Some(count) = rows.get_mut(usize::from(code)) {
-                *count += 1;
-                runs[usize::from(code)] += usize::from(code != last);
+        for &code in container {
+            if let Some(count) = counts.get_mut(usize::from(code)) {
+                *count += u64::from(code != last) << 32 | 1;
             }
             last = code;
         }
-        total += rows.iter().zip(&runs).map(|(n, r)| if *n == 0 { 0 } else { 12 + (2 * n).min(4 * r).min(8192) }).sum::<usize>();
+        let bytes = |count: &u64| 12 + (2 * (count & 0xffff_ffff)).min(4 * (count >> 32)).min(8192) as usize;
+        total += counts.iter().filter(|count| **count > 0).map(bytes).sum::<usize>();
     }
-    total
+    total <= limit
 }
 
 /// Builds the index of a column from its codes; `None` if two values share a code (their hashes met), or there is nothing to index.

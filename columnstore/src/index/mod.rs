@@ -3,6 +3,7 @@
 pub(crate) mod alphabet;
 pub(crate) mod bitmap_index;
 pub(crate) mod collated;
+mod distinct;
 pub(crate) mod frequent;
 pub(crate) mod key_encoding;
 pub(crate) mod key_index;

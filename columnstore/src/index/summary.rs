@@ -1,10 +1,14 @@
-//! One pass over a column that is about to be encoded: its zone maps, distinct-count sketch, frequent values, size, and codes if values are few.
+//! The summary of a column that is about to be encoded: its zone maps, distinct-count sketch, frequent values, size, and codes if values are few.
 
-use arrow::array::{Array, ArrayRef, AsArray, DictionaryArray, PrimitiveArray};
-use arrow::datatypes::{ArrowPrimitiveType, DataType, UInt32Type};
+use arrow::array::{Array, ArrayRef, AsArray, DictionaryArray};
+use arrow::buffer::NullBuffer;
+use arrow::datatypes::{DataType, UInt32Type};
+use stoa_kernels::elementwise;
 use stoa_kernels::hash::shard_hash_bytes;
+use stoa_kernels::views::bytes_of;
 
-use super::frequent::{Buckets, Frequent};
+use super::distinct::{Codes, Counts, valid_ranges};
+use super::frequent::Frequent;
 use super::sketch::Sketch;
 use super::zone::{KeySpace, KeySpan, Zone, string_key};
 use crate::values::native::{Native, float_of_order, with_primitive};
@@ -13,9 +17,6 @@ use crate::values::sharding::shard_hashes;
 use crate::values::sizes::row_bytes;
 use crate::values::types::{Domain, domain};
 use crate::{BLOCK_ROWS, Datum};
-
-/// The code of a NULL.
-pub(crate) const NULL_CODE: u16 = u16::MAX;
 
 /// Bytes of a string bound that are kept.
 const BOUND_BYTES: usize = 256;
@@ -32,143 +33,47 @@ pub(crate) struct Summary {
     pub(crate) codes: Option<Codes>,
 }
 
-/// The rows of a column with few distinct values, as codes.
-pub(crate) struct Codes {
-    /// A row of each value, by code.
-    pub(crate) representatives: Vec<u32>,
-    /// By row; [`NULL_CODE`] for NULL.
-    pub(crate) codes: Vec<u16>,
-}
-
-/// Numbers values by their hashes while there are few.
-struct Numbering {
-    limit: usize,
-    slots: Vec<(u64, u16)>,
-    found: Codes,
-}
-
-impl Numbering {
-    fn new(limit: usize, rows: usize) -> Option<Numbering> {
-        let limit = limit.min(usize::from(NULL_CODE) - 1);
-        let found = Codes { representatives: Vec::new(), codes: Vec::with_capacity(rows) };
-        (limit > 0).then(|| Numbering { limit, slots: vec![(0, NULL_CODE); (4 * limit).next_power_of_two()], found })
-    }
-
-    /// False if there are too many values.
-    #[inline]
-    fn push(&mut self, hash: u64) -> bool {
-        let mask = self.slots.len() - 1;
-        let mut slot = hash as usize & mask;
-        loop {
-            let (known, code) = self.slots[slot];
-            if code == NULL_CODE {
-                break;
-            }
-            if known == hash {
-                self.found.codes.push(code);
-                return true;
-            }
-            slot = (slot + 1) & mask;
-        }
-        let code = self.found.representatives.len();
-        if code >= self.limit {
-            return false;
-        }
-        self.slots[slot] = (hash, code as u16);
-        self.found.representatives.push(self.found.codes.len() as u32);
-        self.found.codes.push(code as u16);
-        true
+impl Summary {
+    fn new((zone, space, blocks, raw_bytes): SummaryParts, counts: Option<Counts>) -> Summary {
+        let (sketch, frequent, codes) = counts.unwrap_or_else(Counts::absent).finish();
+        Summary { zone, space, blocks, sketch, frequent, raw_bytes, codes }
     }
 }
 
-/// Counts distinct values, in a sketch and as long as there are few by codes.
-struct DistinctCounter {
-    /// False if only bounds are wanted. Values are then not hashed.
-    is_on: bool,
-    sketch: Sketch,
-    buckets: Buckets,
-    numbering: Option<Numbering>,
-    /// The last value, and how many rows in a row have had it.
-    last: u64,
-    run: u32,
-}
-
-impl DistinctCounter {
-    fn new(rows: usize, most_codes: usize) -> DistinctCounter {
-        let numbering = Numbering::new(most_codes, rows);
-        DistinctCounter { is_on: true, sketch: Sketch::default(), buckets: Buckets::new(rows), numbering, last: 0, run: 0 }
-    }
-
-    fn off() -> DistinctCounter {
-        DistinctCounter { is_on: false, sketch: Sketch::absent(), buckets: Buckets::new(0), numbering: None, last: 0, run: 0 }
-    }
-
-    fn finish(self, (zone, space, blocks, raw_bytes): SummaryParts) -> Summary {
-        let DistinctCounter { sketch, mut buckets, numbering, last, run, .. } = self;
-        buckets.add(last, run);
-        Summary { zone, space, blocks, sketch, frequent: buckets.frequent(), raw_bytes, codes: numbering.map(|n| n.found) }
-    }
-
-    #[inline(always)]
-    fn push(&mut self, hash: u64) {
-        // Runs are common and need the sketch once.
-        if hash != self.last || self.run == 0 {
-            self.sketch.insert(hash);
-            self.buckets.add(self.last, self.run);
-            (self.last, self.run) = (hash, 0);
-        }
-        self.run += 1;
-        self.number(hash);
-    }
-
-    #[inline(always)]
-    fn number(&mut self, hash: u64) {
-        if let Some(numbering) = &mut self.numbering
-            && !numbering.push(hash)
-        {
-            self.numbering = None;
-        }
-    }
-
-    #[inline]
-    fn push_null(&mut self) {
-        if let Some(numbering) = &mut self.numbering {
-            numbering.found.codes.push(NULL_CODE);
-        }
-    }
-}
-
-/// Looks at a column of a canonical type once. Codes are made if it has no more than `most_codes` distinct values.
+/// Summarizes a column of a canonical type. Codes are made if it has no more than `most_codes` distinct values.
 pub(crate) fn summarize(array: &ArrayRef, most_codes: usize) -> Summary {
-    summarize_with(array, DistinctCounter::new(array.len(), most_codes))
+    summarize_with(array, Some(most_codes))
 }
 
 /// [`summarize`] without a sketch or frequent values.
 pub(crate) fn summarize_bounds(array: &ArrayRef) -> Summary {
-    summarize_with(array, DistinctCounter::off())
+    summarize_with(array, None)
 }
 
-fn summarize_with(array: &ArrayRef, mut distinct: DistinctCounter) -> Summary {
-    let parts = match array.data_type() {
+/// Without `most_codes`, values are not counted.
+fn summarize_with(array: &ArrayRef, most_codes: Option<usize>) -> Summary {
+    match array.data_type() {
         DataType::Utf8View => {
-            let strings = array.as_string_view();
-            strings_summary(array, |i| strings.value(i).as_bytes(), &mut distinct)
+            let (views, buffers) = (&array.as_string_view().views()[..], array.as_string_view().data_buffers());
+            strings_summary(
+                array,
+                #[inline(always)]
+                |row| bytes_of(&views[row], buffers),
+                most_codes,
+            )
         }
         DataType::Binary => {
             let bytes = array.as_binary::<i32>();
-            strings_summary(array, |i| bytes.value(i), &mut distinct)
+            strings_summary(array, |i| bytes.value(i), most_codes)
         }
         DataType::Boolean => {
-            let bits = array.as_boolean();
-            let values = (0..bits.len()).map(|i| u8::from(bits.value(i))).collect::<Vec<u8>>();
-            let blocks = block_spans(array, &values, &mut distinct);
-            (zone_of(array.data_type(), &blocks), KeySpace::Integer, blocks, values.len().div_ceil(8) as u64)
+            let values: Vec<u8> = array.as_boolean().values().iter().map(u8::from).collect();
+            Summary { raw_bytes: values.len().div_ceil(8) as u64, ..fixed_summary(array, &values, most_codes) }
         }
-        ty => with_primitive!(array, values => primitive_summary(ty, values, array, &mut distinct), _ => {
-            return if distinct.is_on { summarize_unordered(array) } else { unordered(array, distinct.sketch) };
+        _ => with_primitive!(array, values => fixed_summary(array, values.values(), most_codes), _ => {
+            if most_codes.is_some() { summarize_unordered(array) } else { unordered(array, Sketch::absent()) }
         }),
-    };
-    distinct.finish(parts)
+    }
 }
 
 /// The summary of values without bounds, such as lists: their NULLs, their size and a distinct count from a sample.
@@ -196,60 +101,35 @@ fn unordered(array: &ArrayRef, sketch: Sketch) -> Summary {
 
 type SummaryParts = (Zone, KeySpace, Vec<KeySpan>, u64);
 
-fn primitive_summary<T>(
-    ty: &DataType,
-    values: &PrimitiveArray<T>,
-    array: &ArrayRef,
-    distinct: &mut DistinctCounter,
-) -> SummaryParts
-where
-    T: ArrowPrimitiveType,
-    T::Native: Native,
-{
-    let blocks = block_spans(array, values.values(), distinct);
+fn fixed_summary<T: Native>(array: &dyn Array, values: &[T], most_codes: Option<usize>) -> Summary {
+    let (ty, nulls) = (array.data_type(), array.nulls());
+    let blocks = block_spans(values, nulls);
+    let (min, max) = blocks.iter().fold((i128::MAX, i128::MIN), |(min, max), block| (min.min(block.min), max.max(block.max)));
+    let counts = most_codes.map(|most_codes| match max.checked_sub(min).and_then(|range| usize::try_from(range).ok()) {
+        // Most values repeat, and the counters stay in the cache.
+        Some(range) if range < values.len() / 4 => {
+            let slot = move |value: &T| (T::key(value.ordered()) as usize).wrapping_sub(min as usize);
+            Counts::by_slot((values, nulls), (range + 1, slot), |value| value.hash(), most_codes).0
+        }
+        _ => Counts::by_hash(values.len(), nulls, |row| values[row].hash(), most_codes),
+    });
     let space = if domain(ty) == Domain::Float { KeySpace::Float } else { KeySpace::Integer };
-    (zone_of(ty, &blocks), space, blocks, size_of_val(&values.values()[..]) as u64)
+    Summary::new((zone_of(ty, &blocks), space, blocks, size_of_val(values) as u64), counts)
 }
 
-/// The spans of the blocks; every value that is not NULL goes to `distinct`.
-fn block_spans<T: Native>(array: &dyn Array, values: &[T], distinct: &mut DistinctCounter) -> Vec<KeySpan> {
-    let mut row = 0;
-    let mut spans = Vec::with_capacity(values.len().div_ceil(BLOCK_ROWS));
-    for block in values.chunks(BLOCK_ROWS) {
-        let (largest, smallest) = (T::EXTREMES.1, T::EXTREMES.0);
-        let (mut min, mut max, mut nulls) = (largest, smallest, 0);
-        if array.null_count() == 0 {
-            for value in block {
-                let ordered = value.ordered();
-                min = min.min(ordered);
-                max = max.max(ordered);
-            }
-            if distinct.is_on {
-                block.iter().for_each(|v| distinct.push(v.hash()));
-            }
-        } else {
-            for (i, value) in block.iter().enumerate() {
-                if array.is_null(row + i) {
-                    nulls += 1;
-                    distinct.push_null();
-                    continue;
-                }
-                min = min.min(value.ordered());
-                max = max.max(value.ordered());
-                if distinct.is_on {
-                    distinct.push(value.hash());
-                }
-            }
-        }
-        let rows = block.len();
-        row += rows;
-        spans.push(if nulls == rows {
-            KeySpan { nulls, rows, ..KeySpan::EMPTY }
-        } else {
-            KeySpan { min: T::key(min), max: T::key(max), nulls, rows }
+/// The bounds and NULL counts of the blocks.
+fn block_spans<T: Native>(values: &[T], nulls: Option<&NullBuffer>) -> Vec<KeySpan> {
+    let span = |(number, block): (usize, &[T])| {
+        let (rows, valid) = (block.len(), nulls.map(|nulls| nulls.slice(number * BLOCK_ROWS, block.len())));
+        let (min, max) = valid_ranges(rows, valid.as_ref()).fold((T::EXTREMES.1, T::EXTREMES.0), |bounds, range| {
+            elementwise::fold(&block[range], bounds, |(min, max), value| (min.min(value.ordered()), max.max(value.ordered())))
         });
-    }
-    spans
+        match valid.map_or(0, |valid| valid.null_count()) {
+            nulls if nulls == rows => KeySpan { nulls, rows, ..KeySpan::EMPTY },
+            nulls => KeySpan { min: T::key(min), max: T::key(max), nulls, rows },
+        }
+    };
+    values.chunks(BLOCK_ROWS).enumerate().map(span).collect()
 }
 
 /// The exact zone of all blocks of a type whose keys are exact values.
@@ -268,7 +148,7 @@ fn zone_of(ty: &DataType, blocks: &[KeySpan]) -> Zone {
     }
 }
 
-fn strings_summary<'a>(array: &dyn Array, value: impl Fn(usize) -> &'a [u8], distinct: &mut DistinctCounter) -> SummaryParts {
+fn strings_summary<'a>(array: &dyn Array, value: impl Fn(usize) -> &'a [u8], most_codes: Option<usize>) -> Summary {
     let rows = array.len();
     let valid = array.nulls().filter(|n| n.null_count() > 0);
     let (mut extremes, mut nulls) = (Vec::with_capacity(rows.div_ceil(BLOCK_ROWS)), Vec::new());
@@ -278,15 +158,11 @@ fn strings_summary<'a>(array: &dyn Array, value: impl Fn(usize) -> &'a [u8], dis
         for i in first..(first + BLOCK_ROWS).min(rows) {
             if valid.is_some_and(|v| v.is_null(i)) {
                 block_nulls += 1;
-                distinct.push_null();
                 continue;
             }
             let bytes = value(i);
             raw_bytes += bytes.len() as u64;
             longest = longest.max(bytes.len());
-            if distinct.is_on {
-                distinct.push(shard_hash_bytes(bytes));
-            }
             let text = KeyedText { key: string_key(bytes), bytes };
             match &mut bounds {
                 None => bounds = Some(Extremes { min: text, max: text }),
@@ -300,39 +176,23 @@ fn strings_summary<'a>(array: &dyn Array, value: impl Fn(usize) -> &'a [u8], dis
     }
     let has_zero = |i: usize| valid.is_none_or(|v| v.is_valid(i)) && memchr::memchr(0, value(i)).is_some();
     let (zone, space, blocks) = string_zones(&extremes, &nulls, rows, |length| longest <= length && !(0..rows).any(has_zero));
-    (zone, space, blocks, raw_bytes)
+    let counts = most_codes.map(|most_codes| Counts::by_hash(rows, valid, |row| shard_hash_bytes(value(row)), most_codes));
+    Summary::new((zone, space, blocks, raw_bytes), counts)
 }
 
 /// [`summarize`] for strings in a sorted dictionary without unused entries. It hashes each entry once, and compares codes.
 pub(crate) fn summarize_dictionary(coded: &DictionaryArray<UInt32Type>, most_codes: usize) -> Summary {
-    let mut distinct = DistinctCounter::new(coded.len(), most_codes);
     let entries: Vec<&[u8]> = coded.values().as_string_view().bytes_iter().collect();
-    let hashes: Vec<u64> = entries.iter().map(|entry| shard_hash_bytes(entry)).collect();
-    let keyed = |code: usize| KeyedText { key: string_key(entries[code]), bytes: entries[code] };
-    let (mut counts, mut extremes, mut nulls) = (vec![0u32; entries.len()], Vec::new(), Vec::new());
-    for first in (0..coded.len()).step_by(BLOCK_ROWS) {
-        let block = coded.keys().slice(first, BLOCK_ROWS.min(coded.len() - first));
-        let (mut min, mut max) = (usize::MAX, 0);
-        for code in &block {
-            let Some(code) = code.map(|code| code as usize) else {
-                distinct.push_null();
-                continue;
-            };
-            if counts[code] == 0 {
-                distinct.sketch.insert(hashes[code]);
-            }
-            counts[code] += 1;
-            (min, max) = (min.min(code), max.max(code));
-            distinct.number(hashes[code]);
-        }
-        extremes.push((min <= max).then(|| Extremes { min: keyed(min), max: keyed(max) }));
-        nulls.push(block.null_count());
-    }
-    hashes.iter().zip(&counts).for_each(|(hash, count)| distinct.buckets.add(*hash, *count));
+    let (codes, valid) = (&coded.keys().values()[..], coded.keys().nulls());
+    let keyed = |code: i128| KeyedText { key: string_key(entries[code as usize]), bytes: entries[code as usize] };
+    let bounds = |block: &KeySpan| (block.min <= block.max).then(|| Extremes { min: keyed(block.min), max: keyed(block.max) });
+    let (extremes, nulls): (Vec<_>, Vec<_>) = block_spans(codes, valid).iter().map(|block| (bounds(block), block.nulls)).unzip();
+    let (slots, hash) = ((entries.len(), |code: &u32| *code as usize), |code: &u32| shard_hash_bytes(entries[*code as usize]));
+    let (counts, rows) = Counts::by_slot((codes, valid), slots, hash, most_codes);
     let fit = |length| entries.iter().all(|entry| entry.len() <= length && !entry.contains(&0));
     let (zone, space, blocks) = string_zones(&extremes, &nulls, coded.len(), fit);
-    let raw_bytes = entries.iter().zip(counts).map(|(entry, count)| entry.len() as u64 * u64::from(count)).sum();
-    distinct.finish((zone, space, blocks, raw_bytes))
+    let raw_bytes = entries.iter().zip(rows).map(|(entry, count)| entry.len() as u64 * u64::from(count)).sum();
+    Summary::new((zone, space, blocks, raw_bytes), Some(counts))
 }
 
 /// [`string_zones`] of the least and the greatest string of each block.

@@ -22,7 +22,7 @@ use crate::encoding::shredded::{Child, shred};
 use crate::encoding::{
     Encoded, EncodedColumn, Encoding, cascade, encode, encode_for_cascade, encode_plain, encode_uuids, encode_validity,
 };
-use crate::index::bitmap_index::{AUTO_ROWS, AUTO_VALUES, DECLARED_VALUES, build as build_index, estimate_bytes};
+use crate::index::bitmap_index::{AUTO_ROWS, AUTO_VALUES, DECLARED_VALUES, build as build_index, fits};
 use crate::index::collated::CollatedSummary;
 use crate::index::sketch::Sketch;
 use crate::index::summary::{Summary, summarize, summarize_bounds, summarize_dictionary, summarize_unordered};
@@ -79,23 +79,27 @@ pub(super) struct BuiltColumn {
     children: Vec<BuiltColumn>,
 }
 
-/// Encodes the columns (of equal length and canonical types), in parallel, and writes the file.
+/// Returns the column at a position, so that it needs to be in memory only while it is encoded.
+pub(crate) type ColumnSource<'a> = &'a (dyn Fn(usize) -> Result<ArrayRef> + Sync);
+
+/// Encodes the columns (of equal length and canonical types), in parallel, and writes the file. Each column is requested once.
 pub(crate) fn build_segment(
     disk: &dyn Disk,
     path: &Path,
     definitions: &[ColumnDef],
-    columns: &[ArrayRef],
+    rows: usize,
+    column: ColumnSource<'_>,
     format: SegmentFormat,
 ) -> Result<BuiltSegment> {
     let built: Vec<Result<BuiltColumn>> = definitions
         .par_iter()
-        .zip(columns)
+        .enumerate()
         .with_max_len(1)
-        .map(|(definition, column)| stoa_scheduler::step(|| cascaded(build_column(definition, column, format)?, format)))
+        .map(|(at, definition)| stoa_scheduler::step(|| cascaded(build_column(definition, &column(at)?, format)?, format)))
         .collect();
     let mut writer = SegmentWriter::create(disk, path)?;
     let footers: Vec<_> = built.into_iter().map(|column| write_column(&mut writer, column?)).collect::<Result<_>>()?;
-    let footer = encode_footer(columns.first().map_or(0, |c| c.len()), &footers, &writer.page_checksums);
+    let footer = encode_footer(rows, &footers, &writer.page_checksums);
     let (buffered, written) = writer.finish(&footer)?;
     let file = buffered.into_inner().map_err(crate::error::io_error(path))?;
     Ok(BuiltSegment { file: file.0, written, version: required_version(&footers) })
@@ -220,7 +224,7 @@ fn build_leaf(column: &ArrayRef, index: BitmapIndex, encode: Encoder) -> Result<
     };
     let bitmap_index = match &summary.codes {
         // Without a declaration, the writer adds an index only where it is small beside the column.
-        Some(codes) if index == BitmapIndex::Declared || estimate_bytes(codes) * 2 <= data.len() => {
+        Some(codes) if index == BitmapIndex::Declared || fits(codes, data.len() / 2) => {
             build_index(column, codes)?.unwrap_or_default()
         }
         _ => Vec::new(),

@@ -50,7 +50,7 @@ use patched::Sharing;
 use stored::SegmentSource;
 
 pub(crate) use crate::options::integrity::FileFingerprint;
-pub(crate) use build::{SegmentFormat, build_segment};
+pub(crate) use build::{ColumnSource, SegmentFormat, build_segment};
 pub(crate) use claim::{Claim, Claims};
 pub use column::{Column, FilterCounters, PreparedFilter};
 pub(crate) use in_memory::IndexedRows;

@@ -14,7 +14,7 @@ use crate::definition::collation::comparison_key;
 
 /// Rows in the order of the sort key, and the order itself if they were not in it.
 pub(crate) fn sorted(columns: Vec<ArrayRef>, def: &TableDef) -> Result<(Vec<ArrayRef>, Option<UInt32Array>)> {
-    let order = step(|| sort_order(&columns, def))?;
+    let order = step(|| sort_order(def, |ordinal| &columns[ordinal as usize]))?;
     let columns = match &order {
         None => columns,
         Some(order) => columns.into_par_iter().map(|c| step(|| take(&c, order, None))).collect::<std::result::Result<_, _>>()?,
@@ -23,15 +23,15 @@ pub(crate) fn sorted(columns: Vec<ArrayRef>, def: &TableDef) -> Result<(Vec<Arra
 }
 
 /// The order of the sort key, if rows are not in it; rows with equal keys keep theirs.
-fn sort_order(columns: &[ArrayRef], def: &TableDef) -> Result<Option<UInt32Array>> {
-    let rows = columns.first().map_or(0, arrow::array::Array::len);
-    if def.sort_key.is_empty() || rows == 0 {
+pub(crate) fn sort_order<'a>(def: &TableDef, values: impl Fn(u32) -> &'a ArrayRef) -> Result<Option<UInt32Array>> {
+    let rows = def.sort_key.first().map_or(0, |ordinal| values(*ordinal).len());
+    if rows == 0 {
         return Ok(None);
     }
     let column = |values: ArrayRef| SortColumn { values, options: None };
     let key = |&ordinal: &u32| match def.columns[ordinal as usize].collation() {
-        None => Arc::clone(&columns[ordinal as usize]),
-        collation => comparison_key(KeyColumn { ordinal, collation, prefix: None }, &columns[ordinal as usize]),
+        None => Arc::clone(values(ordinal)),
+        collation => comparison_key(KeyColumn { ordinal, collation, prefix: None }, values(ordinal)),
     };
     let mut keys: Vec<SortColumn> = def.sort_key.iter().map(key).map(column).collect();
     let by_key = LexicographicalComparator::try_new(&keys)?;

@@ -68,7 +68,8 @@ impl NewState {
         let (file, groups) = match self {
             NewState::Groups(def, values) if values.iter().any(|column| !column.is_empty()) => {
                 let format = SegmentFormat { version: crate::version::BASE_VERSION, always_shred: false, plain_binary: true };
-                let built = build_segment(disk, path, &def.columns, &sorted(values, &def)?.0, format)?;
+                let (columns, _) = sorted(values, &def)?;
+                let built = build_segment(disk, path, &def.columns, columns[0].len(), &|at| Ok(columns[at].clone()), format)?;
                 (built.file, built.written)
             }
             _ => (disk.create(path).map_err(io_error(path))?, FileFingerprint::default()),

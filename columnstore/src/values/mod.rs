@@ -1,6 +1,5 @@
 //! Values of Arrow columns: the storable types, their native forms, sizes and shard hashes.
 
-pub(crate) mod bytes;
 pub(crate) mod native;
 pub(crate) mod nested;
 pub(crate) mod normal;

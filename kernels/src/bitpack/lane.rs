@@ -55,8 +55,6 @@ pub(crate) trait Lane:
     /// # Safety
     /// `packed` points to at least `index + 1` words.
     unsafe fn load(packed: *const u8, index: usize) -> Self;
-    /// Appends the word, little-endian.
-    fn append_to(self, out: &mut Vec<u8>);
 }
 
 macro_rules! lane {
@@ -75,10 +73,6 @@ macro_rules! lane {
             unsafe fn load(packed: *const u8, index: usize) -> Self {
                 // SAFETY: the caller proves that the word is there; it may be unaligned.
                 unsafe { <$type>::from_le(packed.cast::<$type>().add(index).read_unaligned()) }
-            }
-            #[inline(always)]
-            fn append_to(self, out: &mut Vec<u8>) {
-                out.extend_from_slice(&self.to_le_bytes());
             }
         }
     )* };

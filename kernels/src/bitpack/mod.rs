@@ -71,23 +71,37 @@ pub fn pack(values: &[u64], width: usize, out: &mut Vec<u8>) {
 }
 
 fn pack_lanes<T: Lane>(values: &[u64], width: usize, out: &mut Vec<u8>) {
-    let mut block = [0u64; BLOCK];
-    block[..values.len()].copy_from_slice(values);
-    let mut words = [T::default(); BLOCK];
-    let low = T::low_bits(width);
+    let (mut block, mut words) = ([T::default(); BLOCK], [T::default(); BLOCK]);
+    crate::isa().write(
+        &mut words,
+        #[inline(always)]
+        |words| {
+            for (into, value) in block.iter_mut().zip(values) {
+                *into = T::truncate(*value) & T::low_bits(width);
+            }
+            interleave(&block, width, words);
+        },
+    );
+    let start = out.len();
+    out.resize(start + packed_block_bytes(width), 0);
+    for (into, word) in out[start..].chunks_exact_mut(T::BITS / 8).zip(&words) {
+        into.copy_from_slice(&Into::<u64>::into(*word).to_le_bytes()[..T::BITS / 8]);
+    }
+}
+
+/// Adds values of `width` bits to zeroed words.
+#[inline(always)]
+fn interleave<T: Lane>(block: &[T; BLOCK], width: usize, words: &mut [T]) {
     for position in 0..T::BITS {
         let (word, shift) = (position * width / T::BITS, position * width % T::BITS);
         let row = &block[position * T::LANES..][..T::LANES];
         for (into, value) in words[word * T::LANES..][..T::LANES].iter_mut().zip(row) {
-            *into = *into | (T::truncate(*value) & low) << shift;
+            *into = *into | *value << shift;
         }
         if shift + width > T::BITS {
             for (into, value) in words[(word + 1) * T::LANES..][..T::LANES].iter_mut().zip(row) {
-                *into = *into | (T::truncate(*value) & low) >> (T::BITS - shift);
+                *into = *into | *value >> (T::BITS - shift);
             }
         }
-    }
-    for word in &words[..width * T::LANES] {
-        word.append_to(out);
     }
 }

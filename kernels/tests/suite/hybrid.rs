@@ -1,8 +1,8 @@
 //! Run-length and bit-packed values, against an encoder that writes one bit at a time.
 
-use stoa_kernels::hybrid::Cursor;
+use stoa_kernels::hybrid::{Cursor, encode};
 
-use crate::{Numbers, levels};
+use crate::{LENGTHS, Numbers, levels};
 
 fn encoded(numbers: &mut Numbers, width: usize) -> (Vec<u8>, Vec<u32>) {
     let (mut bytes, mut values) = (vec![], vec![]);
@@ -47,4 +47,23 @@ fn ranges_and_selections_of_every_width() {
         assert_eq!(Cursor::new(width).unwrap().read_with(isa, &bytes[..bytes.len() / 2], 0..start, &mut found), None);
     }
     assert!(Cursor::new(33).is_none());
+}
+
+#[test]
+fn encoded_values_are_read_back() {
+    let mut numbers = Numbers(2);
+    for width in 0..=32 {
+        let mut values = encoded(&mut numbers, width.into()).1;
+        values.extend(numbers.take(1100).iter().map(|number| (number & ((1 << width) - 1)) as u32));
+        for length in LENGTHS.map(|length| length.min(values.len())) {
+            let (mut bytes, mut found) = (vec![], vec![]);
+            encode(&values[..length], width, &mut bytes);
+            Cursor::new(width).unwrap().read(&bytes, 0..length, &mut found).unwrap();
+            assert_eq!(found, values[..length], "{length} values of {width} bits");
+        }
+    }
+    // The example of the Parquet specification, and a repetition.
+    let mut bytes = vec![];
+    encode(&Vec::from_iter((0..8).chain([5; 100])), 3, &mut bytes);
+    assert_eq!(bytes, [3, 0b1000_1000, 0b1100_0110, 0b1111_1010, 200, 1, 5]);
 }

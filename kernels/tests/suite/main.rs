@@ -4,6 +4,7 @@
 mod aggregate;
 mod bitpack;
 mod blocks;
+mod bytes;
 mod compare;
 mod distance;
 mod elementwise;

@@ -12,12 +12,13 @@ use arrow::array::{
 use arrow::buffer::{Buffer, ScalarBuffer};
 use arrow::compute::{concat, take};
 use arrow::datatypes::DataType;
+use parking_lot::Mutex;
 
 use super::origin::Origin;
-use crate::Result;
 use crate::disk::mapped::compact_strings;
 use crate::values::native::with_primitive;
 use crate::values::sizes::row_bytes;
+use crate::{Error, Result};
 
 /// Some rows of a batch of canonical columns.
 pub(crate) struct BufferedRows {
@@ -130,21 +131,61 @@ impl RowBuffer {
     }
 }
 
-/// One column of all rows as one array.
-pub(crate) fn gather(parts: &[BufferedRows], ordinal: usize) -> Result<ArrayRef> {
-    let arrays: Vec<&ArrayRef> = parts.iter().map(|p| &p.columns[ordinal]).collect();
-    if let [BufferedRows { picked: None, .. }] = parts {
-        return Ok(Arc::clone(arrays[0]));
+/// The rows of one segment by column, so that the memory of each column is freed when it is taken.
+pub(crate) struct BufferedColumns {
+    rows: usize,
+    /// For each batch, as [`BufferedRows::picked`].
+    picked: Vec<Option<Vec<u32>>>,
+    /// For each column, its array in each batch.
+    arrays: Vec<Mutex<Vec<ArrayRef>>>,
+}
+
+impl BufferedColumns {
+    pub(crate) fn new(batches: Vec<BufferedRows>) -> BufferedColumns {
+        let column = |ordinal: usize| Mutex::new(batches.iter().map(|batch| Arc::clone(&batch.columns[ordinal])).collect());
+        let arrays = (0..batches.first().map_or(0, |batch| batch.columns.len())).map(column).collect();
+        let rows = batches.iter().map(BufferedRows::len).sum();
+        BufferedColumns { rows, picked: batches.into_iter().map(|batch| batch.picked).collect(), arrays }
     }
-    let Some(first) = arrays.first() else { return Ok(arrow::array::new_empty_array(&DataType::Null)) };
+
+    pub(crate) fn rows(&self) -> usize {
+        self.rows
+    }
+
+    /// Removes a column, and returns it as one array.
+    pub(crate) fn take(&self, ordinal: usize) -> Result<ArrayRef> {
+        let arrays = self.arrays.get(ordinal).map(|arrays| std::mem::take(&mut *arrays.lock())).unwrap_or_default();
+        let parts = arrays.into_iter().zip(&self.picked).map(|(array, picked)| Part { array, picked: picked.as_deref() });
+        gather(&parts.collect::<Vec<_>>())
+    }
+}
+
+/// Some rows of one column of a batch.
+struct Part<'a> {
+    array: ArrayRef,
+    picked: Option<&'a [u32]>,
+}
+
+impl Part<'_> {
+    fn len(&self) -> usize {
+        self.picked.map_or(self.array.len(), <[u32]>::len)
+    }
+}
+
+fn gather(parts: &[Part<'_>]) -> Result<ArrayRef> {
+    let first = match parts {
+        [] => return Err(Error::Invalid("internal error: a buffered column is missing".into())),
+        [Part { array, picked: None }] => return Ok(Arc::clone(array)),
+        [first, ..] => &first.array,
+    };
     let ty = first.data_type();
     if *ty == DataType::Utf8View {
-        return Ok(Arc::new(gather_strings(parts, ordinal)));
+        return Ok(Arc::new(gather_strings(parts)));
     }
-    with_primitive!(first, typed => Ok(Arc::new(gather_primitive(parts, ordinal, typed))), _ => {
-        let taken = parts.iter().map(|part| match &part.picked {
-            None => Ok(Arc::clone(&part.columns[ordinal])),
-            Some(picked) => take(&part.columns[ordinal], &UInt32Array::from(picked.clone()), None),
+    with_primitive!(first, typed => Ok(Arc::new(gather_primitive(parts, typed))), _ => {
+        let taken = parts.iter().map(|part| match part.picked {
+            None => Ok(Arc::clone(&part.array)),
+            Some(picked) => take(&part.array, &UInt32Array::from(picked.to_vec()), None),
         });
         let taken = taken.collect::<std::result::Result<Vec<_>, _>>()?;
         Ok(concat(&taken.iter().map(AsRef::as_ref).collect::<Vec<&dyn Array>>())?)
@@ -152,37 +193,33 @@ pub(crate) fn gather(parts: &[BufferedRows], ordinal: usize) -> Result<ArrayRef>
 }
 
 /// `like` is only there for the type.
-fn gather_primitive<T: ArrowPrimitiveType>(
-    parts: &[BufferedRows],
-    ordinal: usize,
-    like: &PrimitiveArray<T>,
-) -> PrimitiveArray<T> {
-    let mut values: Vec<T::Native> = Vec::with_capacity(parts.iter().map(BufferedRows::len).sum());
+fn gather_primitive<T: ArrowPrimitiveType>(parts: &[Part<'_>], like: &PrimitiveArray<T>) -> PrimitiveArray<T> {
+    let mut values: Vec<T::Native> = Vec::with_capacity(parts.iter().map(Part::len).sum());
     for part in parts {
-        let from = part.columns[ordinal].as_primitive::<T>().values();
-        match &part.picked {
+        let from = part.array.as_primitive::<T>().values();
+        match part.picked {
             None => values.extend_from_slice(from),
             Some(picked) => values.extend(picked.iter().map(|row| from[*row as usize])),
         }
     }
-    PrimitiveArray::new(values.into(), gather_nulls(parts, ordinal)).with_data_type(like.data_type().clone())
+    PrimitiveArray::new(values.into(), gather_nulls(parts)).with_data_type(like.data_type().clone())
 }
 
-fn gather_strings(parts: &[BufferedRows], ordinal: usize) -> StringViewArray {
-    let mut views: Vec<u128> = Vec::with_capacity(parts.iter().map(BufferedRows::len).sum());
+fn gather_strings(parts: &[Part<'_>]) -> StringViewArray {
+    let mut views: Vec<u128> = Vec::with_capacity(parts.iter().map(Part::len).sum());
     let mut buffers: Vec<Buffer> = Vec::new();
     for part in parts {
-        let array = part.columns[ordinal].as_string_view();
+        let array = part.array.as_string_view();
         // Bits 0..32 of a view are the length; of a string longer than 12 bytes, bits 64..96 are the number of its buffer.
         let shift = (buffers.len() as u128) << 64;
         let moved = |view: &u128| if *view as u32 > 12 { view.wrapping_add(shift) } else { *view };
-        match &part.picked {
+        match part.picked {
             None => views.extend(array.views().iter().map(moved)),
             Some(picked) => views.extend(picked.iter().map(|row| moved(&array.views()[*row as usize]))),
         }
         buffers.extend(array.data_buffers().iter().cloned());
     }
-    let nulls = gather_nulls(parts, ordinal);
+    let nulls = gather_nulls(parts);
     if let Some(nulls) = &nulls {
         // What stands for NULL may be anything; here it is the empty string.
         views.iter_mut().zip(nulls).filter(|(_, valid)| !valid).for_each(|(view, _)| *view = 0);
@@ -192,10 +229,10 @@ fn gather_strings(parts: &[BufferedRows], ordinal: usize) -> StringViewArray {
     unsafe { StringViewArray::new_unchecked(ScalarBuffer::from(views), buffers, nulls) }
 }
 
-fn gather_nulls(parts: &[BufferedRows], ordinal: usize) -> Option<arrow::buffer::NullBuffer> {
-    let mut nulls = NullBufferBuilder::new(parts.iter().map(BufferedRows::len).sum());
+fn gather_nulls(parts: &[Part<'_>]) -> Option<arrow::buffer::NullBuffer> {
+    let mut nulls = NullBufferBuilder::new(parts.iter().map(Part::len).sum());
     for part in parts {
-        match (part.columns[ordinal].nulls(), &part.picked) {
+        match (part.array.nulls(), part.picked) {
             (None, _) => nulls.append_n_non_nulls(part.len()),
             (Some(valid), None) => nulls.append_buffer(valid),
             (Some(valid), Some(picked)) => picked.iter().for_each(|row| nulls.append(valid.is_valid(*row as usize))),

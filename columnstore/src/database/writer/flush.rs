@@ -1,23 +1,24 @@
 //! Turning buffered rows into segment files, in the background.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::JoinHandle;
 
 use arrow::array::ArrayRef;
+use arrow::compute::take;
 use rayon::prelude::*;
 use stoa_scheduler::{Workers, step};
 
-use super::buffer::{BufferedRows, gather};
+use super::buffer::{BufferedColumns, BufferedRows};
 use super::origin::Origins;
 use crate::database::Database;
 use crate::database::new_segments::Contents;
 use crate::definition::TableDef;
 use crate::disk::reserve::Purpose;
 use crate::error::io_error;
-use crate::segment::sort::sorted;
+use crate::segment::sort::sort_order;
 use crate::segment::{Claim, Segment};
 use crate::table::Table;
 use crate::{Error, Options, Result};
@@ -66,15 +67,23 @@ impl Flush {
 
     fn run(self, fsync: bool) -> Result<Flushed> {
         let bytes = self.bytes();
-        let gathered = (0..self.def.columns.len()).into_par_iter().map(|ordinal| step(|| gather(&self.rows, ordinal)));
-        let columns = gathered.collect::<Result<Vec<ArrayRef>>>()?;
-        // This frees the buffers before sorting makes another copy.
-        let origins = self.rows.into_iter().map(|rows| rows.origin()).collect();
-        let (columns, order) = sorted(columns, &self.def)?;
+        let origins = self.rows.iter().map(BufferedRows::origin).collect();
+        let (def, buffered) = (&self.def, BufferedColumns::new(self.rows));
+        // The sort and the indexes read their columns again. Any other column is gathered for its encoder, and freed after it.
+        let keys: BTreeSet<u32> = def.index_keys().flat_map(|(_, columns)| columns).chain(&def.sort_key).copied().collect();
+        let gathered = keys.into_par_iter().map(|ordinal| step(|| Ok((ordinal, buffered.take(ordinal as usize)?))));
+        let keys: BTreeMap<u32, ArrayRef> = gathered.collect::<Result<_>>()?;
+        let order = step(|| sort_order(def, |ordinal| &keys[&ordinal]))?;
+        let sorted = |column: ArrayRef| match &order {
+            Some(order) => Ok(take(&column, order, None)?),
+            None => Ok(column),
+        };
+        let keys = keys.into_par_iter().map(|(ordinal, column)| step(|| Ok((ordinal, sorted(column)?))));
+        let keys: BTreeMap<u32, ArrayRef> = keys.collect::<Result<_>>()?;
+        let column = |at: usize| keys.get(&(at as u32)).cloned().map_or_else(|| sorted(buffered.take(at)?), Ok);
+        let contents = Contents { rows: buffered.rows(), column: &column, patched: None };
+        let (segment, file) = self.database.build_segment(def, self.place, contents, Purpose::Growth)?;
         let origins = Origins::new(origins, order);
-        let (segment, file) =
-            self.database.build_segment(&self.def, self.place, Contents { columns: &columns, patched: None }, Purpose::Growth)?;
-        drop(columns);
         let sync = fsync.then(|| std::thread::spawn(move || file.sync()));
         Ok(Flushed { bytes, partition: self.partition, segment, origins, sync })
     }

@@ -1,11 +1,11 @@
 //! Finds the values of all slots in one pass over a document. Malformed text gives `None`, never a panic.
 
+use stoa_kernels::bytes::same;
+
 use std::ops::Range;
 
 use hashbrown::HashMap;
 use stoa_json::{skip_whitespace, string_end, unescaped, value_end};
-
-use crate::values::bytes::equal;
 
 /// While templates keep changing, only one in this many documents is compared with its predecessor.
 const RETRY: usize = 16;
@@ -117,12 +117,12 @@ impl<'a> Finder<'a> {
         let (mut at, mut previous_at) = (0, 0);
         for found in &mut self.found {
             let gap = &previous[previous_at..found.start];
-            equal(bytes.get(at..at + gap.len())?, gap).then_some(())?;
+            same(bytes.get(at..at + gap.len())?, gap).then_some(())?;
             (previous_at, found.start) = (found.end, at + gap.len());
             at = skip_value(document, found.start)?;
             found.end = at;
         }
-        equal(&bytes[at..], &previous[previous_at..]).then_some(())
+        same(&bytes[at..], &previous[previous_at..]).then_some(())
     }
 
     fn object(&mut self, document: &str, start: usize, parent: usize) -> Option<usize> {
@@ -146,7 +146,7 @@ impl<'a> Finder<'a> {
     #[inline]
     fn child(&mut self, parent: usize, sibling: Option<usize>, key: &str) -> Option<usize> {
         let predicted = sibling.map_or(self.nodes[parent].first, |sibling| self.nodes[sibling].next);
-        if predicted != 0 && equal(self.nodes[predicted].key.as_bytes(), key.as_bytes()) {
+        if predicted != 0 && same(self.nodes[predicted].key.as_bytes(), key.as_bytes()) {
             return Some(predicted);
         }
         let child = *self.nodes[parent].children.get(&*unescaped(key))?;

@@ -1,5 +1,7 @@
 //! Splits documents into templates and the values of slots. Memory is proportional to the input: absent values take one bit.
 
+use stoa_kernels::bytes::same;
+
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -15,7 +17,6 @@ use super::scalars::{self, BARE, NULL, QUOTED};
 use super::schema::{self, JsonType, MARKER_LIMIT, SlotDef, marker};
 use super::views::ViewBuilder;
 use crate::encoding::values::fixed_array;
-use crate::values::bytes::equal;
 use crate::{BLOCK_ROWS, Result};
 
 /// The values of a child column, before encoding.
@@ -85,7 +86,7 @@ fn write_template(document: &str, values: &[Found], slots: &[SlotBuilder], out: 
     for found in values {
         let prefix = &slots[found.slot].def.prefix;
         let gap = &document.as_bytes()[at..found.start];
-        let with_prefix = equal(&gap[gap.len().saturating_sub(prefix.len())..], prefix);
+        let with_prefix = same(&gap[gap.len().saturating_sub(prefix.len())..], prefix);
         let end = found.start - if with_prefix { prefix.len() } else { 0 };
         if at < end {
             out.push_str(literal(at, end)?);

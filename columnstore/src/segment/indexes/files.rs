@@ -4,12 +4,13 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::path::PathBuf;
 
-use arrow::array::{Array, ArrayRef};
+use arrow::array::Array;
 
 use crate::Result;
 use crate::definition::indexes::table_indexes;
 use crate::error::corrupt;
 use crate::index::segment_index::{HashIndex, IndexKind};
+use crate::segment::ColumnSource;
 use crate::segment::Segment;
 
 /// The index files of a segment. Those of its bases belong to the bases.
@@ -58,8 +59,8 @@ impl<'a> IndexFiles<'a> {
     }
 
     /// Writes the files of a new segment from its rows. After a failure the background build tries again.
-    pub(crate) fn write(self, values: &[ArrayRef]) {
-        let read = |at: usize, rows: Range<usize>| Ok(values[at].slice(rows.start, rows.len()));
+    pub(crate) fn write(self, column: ColumnSource<'_>) {
+        let read = |at: usize, rows: Range<usize>| Ok(column(at)?.slice(rows.start, rows.len()));
         for (owner, kind, columns) in self.needed() {
             let built = self.0.index_of(kind, columns, stoa_scheduler::checkpoint, &read);
             let _ = built.and_then(|bytes| self.0.stored.write_index(owner, &bytes));
