@@ -35,6 +35,7 @@ pub(crate) use self::blocks::{Cutter, Used, read};
 pub(crate) use self::dialect::{Dialect, extension};
 pub(crate) use self::records::MAX_COLUMNS;
 pub(crate) use self::rows::Layout;
+pub(crate) use self::scan::line_breaks;
 pub(crate) use self::types::{Sample, Types};
 
 /// A file whose dialect is known.

@@ -116,6 +116,7 @@ pub struct Records {
 
 impl Records {
     /// Number of records.
+    #[inline]
     pub fn rows(&self) -> usize {
         self.lines.len()
     }
@@ -139,13 +140,22 @@ impl Records {
     }
 
     /// A field by its position among all.
+    #[inline(always)]
     pub fn field(&self, at: usize) -> (&[u8], Kind) {
+        let (rest, length, kind) = self.field_and_rest(at);
+        (&rest[..length], kind)
+    }
+
+    /// A field with the bytes that follow it, and its length.
+    #[inline(always)]
+    pub(crate) fn field_and_rest(&self, at: usize) -> (&[u8], usize, Kind) {
         let Field { start, end, kind, unescaped } = self.fields[at];
         let texts = if unescaped { &self.unescaped } else { &self.raw };
-        (&texts[start as usize..end as usize], kind)
+        (&texts[start as usize..], (end - start) as usize, kind)
     }
 
     /// Number of fields of all records.
+    #[inline]
     pub fn fields(&self) -> usize {
         self.fields.len()
     }

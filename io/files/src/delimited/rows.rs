@@ -1,9 +1,12 @@
 //! A part of a delimited text as rows of a table.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
-use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
+use arrow::compute::concat;
+use arrow::datatypes::{DataType, Field, Schema};
+use arrow::error::ArrowError;
 use stoa_error::Cause;
 
 use super::dialect::Dialect;
@@ -15,6 +18,10 @@ use crate::{BadRow, Place, Table};
 
 /// Records of a batch.
 const BATCH_ROWS: usize = 16 * 1024;
+/// A batch is converted in tiles of about this many fields. Each column makes a pass over the tile, which should stay in the L2 cache.
+const TILE_FIELDS: usize = 16 * 1024;
+/// Fewer rows would not pay for their arrays.
+const MIN_TILE_ROWS: usize = 256;
 
 /// What rows are made of.
 pub(crate) struct Layout {
@@ -92,6 +99,14 @@ pub(crate) struct Parsed {
     pub paused: bool,
 }
 
+/// Some converted rows of a batch.
+struct Tile {
+    columns: Vec<ArrayRef>,
+    rows: usize,
+    /// The lines on which the first and the last row begin.
+    lines: RangeInclusive<u64>,
+}
+
 /// The fields of one column.
 #[derive(Clone, Copy)]
 struct Fields<'a> {
@@ -106,9 +121,15 @@ impl<'a> Column<'a> for Fields<'a> {
         self.records.rows()
     }
 
+    #[inline(always)]
     fn get(self, row: usize) -> Option<&'a [u8]> {
-        let (text, kind) = self.records.field(row * self.width + self.at);
-        (kind != Kind::Null).then_some(text)
+        self.with_rest(row).map(|(rest, length)| &rest[..length])
+    }
+
+    #[inline(always)]
+    fn with_rest(self, row: usize) -> Option<(&'a [u8], usize)> {
+        let (rest, length, kind) = self.records.field_and_rest(row * self.width + self.at);
+        (kind != Kind::Null).then_some((rest, length))
     }
 
     fn is_quoted(self, row: usize) -> bool {
@@ -119,7 +140,8 @@ impl<'a> Column<'a> for Fields<'a> {
 impl Layout {
     /// Rows of a text that begins with a record. `over`: nothing follows it. `records`: the room for them, which is used again.
     pub fn parse(&self, text: &[u8], over: bool, records: &mut Records) -> Parsed {
-        let (mut parsed, schema) = (Parsed::default(), self.schema());
+        let (mut parsed, mut tiles) = (Parsed::default(), Vec::new());
+        let tile_rows = 1 << (TILE_FIELDS / self.width.max(1)).clamp(MIN_TILE_ROWS, BATCH_ROWS).ilog2();
         records.clear();
         let mut parser = self.parser(text, over);
         let mut rows_left = (MAX_FIELDS / self.width.max(1)).max(1);
@@ -132,7 +154,7 @@ impl Layout {
                 }
                 Err(bad) => {
                     // An earlier row may be the first that does not fit its column.
-                    let earlier = self.batch(records, &schema, &mut parsed).err();
+                    let earlier = self.tile(records, &mut parsed).err();
                     parsed.failure = Some(earlier.unwrap_or(bad));
                     return parsed;
                 }
@@ -140,8 +162,15 @@ impl Layout {
             rows_left -= 1;
             parsed.paused = more && rows_left == 0;
             let more = more && !parsed.paused;
-            if !more || records.rows() == BATCH_ROWS {
-                if let Err(bad) = self.batch(records, &schema, &mut parsed) {
+            if !more || records.rows() == tile_rows {
+                let converted = self.tile(records, &mut parsed).and_then(|tile| {
+                    tiles.push(tile);
+                    if !more || tiles.len() * tile_rows == BATCH_ROWS {
+                        parsed.batches.extend(self.batch(std::mem::take(&mut tiles))?);
+                    }
+                    Ok(())
+                });
+                if let Err(bad) = converted {
                     parsed.failure = Some(bad);
                     return parsed;
                 }
@@ -186,14 +215,9 @@ impl Layout {
         (0..count).all(|_| self.record(&mut parser, records) == Ok(true)).then(|| parser.at())
     }
 
-    fn schema(&self) -> SchemaRef {
-        let field = |column: &crate::Column| Field::new(&column.name, column.ty.clone(), true);
-        Arc::new(Schema::new(self.table.columns.iter().map(field).collect::<Vec<_>>()))
-    }
-
-    /// Adds a batch of the records.
-    fn batch(&self, records: &mut Records, schema: &SchemaRef, parsed: &mut Parsed) -> Result<(), BadRow> {
-        let arrays = loop {
+    /// Converts the records.
+    fn tile(&self, records: &mut Records, parsed: &mut Parsed) -> Result<Tile, BadRow> {
+        let columns = loop {
             match self.arrays(records) {
                 Ok(arrays) => break arrays,
                 Err((row, bad)) if self.tolerant => {
@@ -204,29 +228,30 @@ impl Layout {
             }
         };
         let rows = records.rows();
-        if rows == 0 {
-            return Ok(());
-        }
+        Ok(Tile { columns, rows, lines: records.line(0)..=records.line(rows.saturating_sub(1)) })
+    }
+
+    /// Joins tiles; `None` if they have no rows.
+    fn batch(&self, mut tiles: Vec<Tile>) -> Result<Option<(RecordBatch, Place)>, BadRow> {
+        tiles.retain(|tile| tile.rows > 0);
+        let Some((first, last)) = tiles.first().zip(tiles.last()) else { return Ok(None) };
+        let (first, last, rows) = (*first.lines.start(), *last.lines.end(), tiles.iter().map(|tile| tile.rows).sum());
         // Rows follow each other as lines do unless there are empty ones, or line breaks within quotes.
-        let first = records.line(0);
-        let line = (records.line(rows - 1) - first + 1 == rows as u64).then_some(first);
-        let types = schema
-            .fields()
-            .iter()
-            .zip(&arrays)
-            .map(|(field, array)| field.as_ref().clone().with_data_type(array.data_type().clone()));
-        let schema = Arc::new(Schema::new(types.collect::<Vec<_>>()));
+        let line = (last - first + 1 == rows as u64).then_some(first);
+        let joined = |(at, column): (usize, &crate::Column)| {
+            let array = concat(&Vec::from_iter(tiles.iter().map(|tile| tile.columns[at].as_ref())))?;
+            Ok((Field::new(&column.name, array.data_type().clone(), true), array))
+        };
+        let columns: Result<(Vec<_>, Vec<_>), ArrowError> = self.table.columns.iter().enumerate().map(joined).collect();
         let options = RecordBatchOptions::new().with_row_count(Some(rows));
-        let batch = RecordBatch::try_new_with_options(schema, arrays, &options);
-        let batch = batch.map_err(|error| BadRow {
-            line: first,
-            column: None,
-            what: error.to_string(),
-            cause: Cause::Other,
-            text: String::new(),
-        })?;
-        parsed.batches.push((batch, Place { line, row: 0 }));
-        Ok(())
+        match columns
+            .and_then(|(fields, arrays)| RecordBatch::try_new_with_options(Arc::new(Schema::new(fields)), arrays, &options))
+        {
+            Ok(batch) => Ok(Some((batch, Place { line, row: 0 }))),
+            Err(error) => {
+                Err(BadRow { line: first, column: None, what: error.to_string(), cause: Cause::Other, text: String::new() })
+            }
+        }
     }
 
     /// The columns of the records, or the first row that does not fit one.

@@ -1,5 +1,7 @@
 //! The scan of one record: where its fields begin and end, what is in quotes or escaped.
 
+use stoa_kernels::bytes;
+
 use super::records::{Field, Kind, MAX_COLUMNS, Records, Syntax};
 
 /// What follows a field.
@@ -100,31 +102,27 @@ impl<'a> Scan<'a> {
         if self.syntax.nulls.iter().any(is_null) { Kind::Null } else { Kind::Plain }
     }
 
-    /// The fields that follow without a quote or the end of the line, as nearly all do: eight bytes are looked at together.
+    /// The fields that follow without a quote or the end of the line, as nearly all do. Their ends are found 16 bytes at a time.
     fn plain_fields(&mut self, out: &mut Records, base: usize) {
-        let (input, delimiter, quote) = (self.input, self.syntax.delimiter, self.syntax.quote.unwrap_or(self.syntax.delimiter));
+        let (delimiter, quote) = (self.syntax.delimiter, self.syntax.quote);
+        let empty = if self.syntax.nulls.is_empty() { Kind::Plain } else { Kind::Null };
         // The caller checks the number of fields between calls.
-        let input = &input[..input.len().min(self.at + 16 * MAX_COLUMNS)];
-        let ends = [delimiter, b'\n', b'\r'].map(|byte| u64::from(byte) * ONES);
+        let input = &self.input[..self.input.len().min(self.at + 16 * MAX_COLUMNS)];
         let (mut start, mut from) = (self.at, self.at);
-        while let Some(word) = input.get(from..).and_then(<[u8]>::first_chunk) {
-            let mut found = marked(u64::from_le_bytes(*word), ends);
+        for chunk in input[from..].as_chunks().0 {
+            let mut found = bytes::equal(chunk, [delimiter, b'\n', b'\r']);
             while found != 0 {
-                let at = from + found.trailing_zeros() as usize / 8;
+                let at = from + found.trailing_zeros() as usize;
                 found &= found - 1;
-                if input[at] != delimiter || input[start] == quote || at == start {
+                if input[at] != delimiter || Some(input[start]) == quote {
                     (self.at, self.end) = (start, at);
                     return;
                 }
-                out.fields.push(Field {
-                    start: (base + start) as u32,
-                    end: (base + at) as u32,
-                    kind: Kind::Plain,
-                    unescaped: false,
-                });
+                let kind = if at == start { empty } else { Kind::Plain };
+                out.fields.push(Field { start: (base + start) as u32, end: (base + at) as u32, kind, unescaped: false });
                 start = at + 1;
             }
-            from += word.len();
+            from += chunk.len();
         }
         (self.at, self.end) = (start, from.max(start));
     }
@@ -190,7 +188,7 @@ impl<'a> Scan<'a> {
         let mut from = self.at;
         let end = loop {
             let rest = &self.input[self.at..];
-            let Some(length) = rest.iter().position(|byte| *byte == quote || *byte == escape) else {
+            let Some(length) = bytes::find(rest, |chunk| bytes::equal(chunk, [quote, escape])) else {
                 let open = || Err(self.advised(first, "unterminated quoted field"));
                 return if self.over { open() } else { Ok((Next::Unknown, Text::Unescaped { start })) };
             };
@@ -215,7 +213,7 @@ impl<'a> Scan<'a> {
                 _ => break at,
             }
         };
-        self.lines += self.input[first..end].iter().filter(|byte| **byte == b'\n').count() as u64;
+        self.lines += line_breaks(&self.input[first..end]);
         self.torn |= self.syntax.escape.is_none() && self.input[end - 1] == b'\\';
         let rest = &self.input[self.at..];
         let blanks = if self.syntax.delimiter == b' ' { 0 } else { blanks(rest) };
@@ -281,14 +279,11 @@ impl<'a> Scan<'a> {
     }
 }
 
-/// One in each byte.
-const ONES: u64 = u64::MAX / 0xff;
-
-/// The highest bit of each byte that is one of three; each of these is given in all bytes of a word.
-fn marked(word: u64, ends: [u64; 3]) -> u64 {
-    const LOW: u64 = 0x7f * ONES;
-    let zeros = |word: u64| !(((word & LOW) + LOW) | word | LOW);
-    ends.into_iter().fold(0, |all, end| all | zeros(word ^ end))
+/// The number of line feeds in a text that is short, and seldom has any.
+#[inline]
+pub(crate) fn line_breaks(text: &[u8]) -> u64 {
+    let first = bytes::find(text, |chunk| bytes::equal(chunk, [b'\n']));
+    first.map_or(0, |at| memchr::memchr_iter(b'\n', &text[at..]).count() as u64)
 }
 
 /// How many blanks a text begins with.

@@ -3,13 +3,17 @@
 
 use std::collections::HashMap;
 
-use crate::delimited::{Field, Flaw, Kind, Records};
 use serde::de::IgnoredAny;
+use stoa_kernels::bytes::{self, Chunk};
+
+use crate::delimited::{Field, Flaw, Kind, Records, line_breaks};
 
 /// The columns of a file by their keys.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Keys {
     pub names: Vec<String>,
+    /// Each name as `"name":`, or nothing if it needs escapes.
+    spellings: Vec<Vec<u8>>,
     positions: HashMap<String, usize>,
     /// Other keys are an error, since nobody was told that they are left out.
     pub strict: bool,
@@ -31,6 +35,7 @@ impl Keys {
             let at = same().unwrap_or(self.names.len());
             if at == self.names.len() {
                 self.names.push(key.clone());
+                self.spellings.push(if key.contains(['"', '\\']) { vec![] } else { format!("\"{key}\":").into_bytes() });
             }
             self.positions.insert(key.clone(), at);
         }
@@ -44,9 +49,10 @@ impl Keys {
     }
 
     /// The column of a key, which is most often at the same place as in the objects before.
+    #[inline(always)]
     fn find(&self, key: &[u8], expected: usize) -> Option<usize> {
         match self.names.get(expected) {
-            Some(name) if name.as_bytes() == key => Some(expected),
+            Some(name) if bytes::same(name.as_bytes(), key) => Some(expected),
             _ => self.positions.get(std::str::from_utf8(key).ok()?).copied(),
         }
     }
@@ -79,8 +85,12 @@ struct Value {
     kind: Shape,
 }
 
+/// As wide as a word, because copies of the padding of a [`Value`] would stall on the store of its last byte.
 #[derive(Clone, Copy, PartialEq, Eq)]
+#[repr(usize)]
 enum Shape {
+    /// A key that is spelled as expected.
+    Expected,
     Null,
     /// A number or a truth value.
     Scalar,
@@ -128,7 +138,7 @@ impl<'a> Objects<'a> {
         let mut keys = vec![];
         let found = self.object(|text, key, _| {
             keys.push(name(text, key)?);
-            Ok(())
+            Ok(&[])
         })?;
         Ok(found.map(|_| keys))
     }
@@ -142,7 +152,7 @@ impl<'a> Objects<'a> {
             {
                 keys.nested[column] = true;
             }
-            Ok(())
+            Ok(&[])
         })?;
         Ok(found.is_some())
     }
@@ -153,42 +163,46 @@ impl<'a> Objects<'a> {
         let null = Field { start: 0, end: 0, kind: Kind::Null, unescaped: false };
         out.fields.resize(first + keys.names.len(), null);
         let (mut expected, from) = (0, self.begin());
-        let found = self.object(|text, key, value| {
-            let column = match key.kind {
-                Shape::Text => keys.find(&text[key.start..key.end], expected),
-                _ => keys.find(name(text, key)?.as_bytes(), expected),
-            };
-            let Some(column) = column else {
-                if keys.strict {
-                    let key = name(text, key)?;
-                    return Err(Stop::Wrong(format!("key '{key}' is not in the schema inferred from the first rows")));
-                }
-                return Ok(());
-            };
-            expected = column + 1;
-            let place = |at: usize| (base + at - from) as u32;
-            let plain = |kind| Field { start: place(value.start), end: place(value.end), kind, unescaped: false };
-            let text = &text[value.start..value.end];
-            let in_json = keys.nested.get(column).is_some_and(|nested| *nested);
-            out.fields[first + column] = match value.kind {
-                Shape::Null => null,
-                // With its quotes.
-                Shape::Text | Shape::Escaped if in_json => {
-                    Field { start: place(value.start - 1), end: place(value.end + 1), kind: Kind::Quoted, unescaped: false }
-                }
-                Shape::Scalar => plain(Kind::Plain),
-                Shape::Text => plain(Kind::Quoted),
-                Shape::Escaped | Shape::Nested => {
-                    let start = out.unescaped.len() as u32;
-                    match value.kind {
-                        Shape::Nested => compact(text, &mut out.unescaped),
-                        _ => out.unescaped.extend_from_slice(unescaped_text(text)?.as_bytes()),
+        let found = self.object(
+            #[inline(always)]
+            |text, key, value| {
+                let column = match key.kind {
+                    Shape::Expected => Some(expected),
+                    Shape::Text => keys.find(&text[key.start..key.end], expected),
+                    _ => keys.find(name(text, key)?.as_bytes(), expected),
+                };
+                let Some(column) = column else {
+                    if keys.strict {
+                        let key = name(text, key)?;
+                        return Err(Stop::Wrong(format!("key '{key}' is not in the schema inferred from the first rows")));
                     }
-                    Field { start, end: out.unescaped.len() as u32, kind: Kind::Quoted, unescaped: true }
-                }
-            };
-            Ok(())
-        });
+                    return Ok(&[]);
+                };
+                expected = column + 1;
+                let place = |at: usize| (base + at - from) as u32;
+                let plain = |kind| Field { start: place(value.start), end: place(value.end), kind, unescaped: false };
+                let text = &text[value.start..value.end];
+                let in_json = keys.nested.get(column).is_some_and(|nested| *nested);
+                out.fields[first + column] = match value.kind {
+                    Shape::Null => null,
+                    // With its quotes.
+                    Shape::Text | Shape::Escaped if in_json => {
+                        Field { start: place(value.start - 1), end: place(value.end + 1), kind: Kind::Quoted, unescaped: false }
+                    }
+                    Shape::Scalar => plain(Kind::Plain),
+                    Shape::Text | Shape::Expected => plain(Kind::Quoted),
+                    Shape::Escaped | Shape::Nested => {
+                        let start = out.unescaped.len() as u32;
+                        match value.kind {
+                            Shape::Nested => compact(text, &mut out.unescaped),
+                            _ => out.unescaped.extend_from_slice(unescaped_text(text)?.as_bytes()),
+                        }
+                        Field { start, end: out.unescaped.len() as u32, kind: Kind::Quoted, unescaped: true }
+                    }
+                };
+                Ok(keys.spellings.get(expected).map_or(&[], Vec::as_slice))
+            },
+        );
         match found {
             Ok(Some(line)) => {
                 out.add(line, &self.text[from..self.at]);
@@ -209,15 +223,16 @@ impl<'a> Objects<'a> {
     }
 
     /// Hands the keys and values of the next object to `each`, and goes behind it; its line, or none if there is no whole one.
-    fn object(&mut self, mut each: impl FnMut(&'a [u8], Value, Value) -> Parsed<()>) -> Result<Option<u64>, Flaw> {
+    /// `each` returns the spelling that it expects of the next key, if any, which one comparison then finds.
+    fn object<'k>(&mut self, mut each: impl FnMut(&'a [u8], Value, Value) -> Parsed<&'k [u8]>) -> Result<Option<u64>, Flaw> {
         let begin = self.begin();
-        self.line += lines(&self.text[self.at..begin]);
+        self.line += self.text[self.at..begin].iter().filter(|byte| **byte == b'\n').count() as u64;
         self.at = begin;
         let scan = Scan { text: self.text };
         match scan.object(begin, &mut each) {
             Ok(end) => {
                 let line = self.line;
-                self.line += lines(&self.text[begin..end]);
+                self.line += line_breaks(&self.text[begin..end]);
                 self.at = end;
                 Ok(Some(line))
             }
@@ -228,10 +243,6 @@ impl<'a> Objects<'a> {
     }
 }
 
-fn lines(text: &[u8]) -> u64 {
-    memchr::memchr_iter(b'\n', text).count() as u64
-}
-
 /// The scan of one object.
 struct Scan<'a> {
     text: &'a [u8],
@@ -239,9 +250,9 @@ struct Scan<'a> {
 
 impl<'a> Scan<'a> {
     /// Where the object ends that begins at a place.
-    fn object(&self, begin: usize, each: &mut impl FnMut(&'a [u8], Value, Value) -> Parsed<()>) -> Parsed<usize> {
+    fn object<'k>(&self, begin: usize, each: &mut impl FnMut(&'a [u8], Value, Value) -> Parsed<&'k [u8]>) -> Parsed<usize> {
         let mut at = self.expect(begin, b'{', "an object")?;
-        let mut first = true;
+        let (mut first, mut expected) = (true, &[][..]);
         loop {
             at = self.blanks(at);
             match self.text.get(at) {
@@ -252,19 +263,30 @@ impl<'a> Scan<'a> {
                 Some(_) => return Err(self.unexpected(at, "',' or '}'")),
             }
             first = false;
-            let key = self.string(self.expect(at, b'"', "a key in quotes")?)?;
-            at = self.expect(self.blanks(key.end + 1), b':', "':'")?;
+            let key;
+            if !expected.is_empty() && self.text.get(at..at + expected.len()).is_some_and(|own| bytes::same(own, expected)) {
+                key = Value { start: at + 1, end: at + expected.len() - 2, kind: Shape::Expected };
+                at += expected.len();
+            } else {
+                key = self.string(self.expect(at, b'"', "a key in quotes")?)?;
+                at = self.expect(self.blanks(key.end + 1), b':', "':'")?;
+            }
             let value = self.value(self.blanks(at))?;
             at = value.end + usize::from(matches!(value.kind, Shape::Text | Shape::Escaped));
-            each(self.text, key, value)?;
+            expected = each(self.text, key, value)?;
         }
     }
 
-    fn blanks(&self, at: usize) -> usize {
-        at + self.text[at..].iter().take_while(|byte| byte.is_ascii_whitespace()).count()
+    #[inline(always)]
+    fn blanks(&self, mut at: usize) -> usize {
+        while self.text.get(at).is_some_and(|byte| *byte <= b' ' && byte.is_ascii_whitespace()) {
+            at += 1;
+        }
+        at
     }
 
     /// Behind the byte that must be there.
+    #[inline(always)]
     fn expect(&self, at: usize, byte: u8, what: &str) -> Parsed<usize> {
         match self.text.get(at) {
             Some(found) if *found == byte => Ok(at + 1),
@@ -273,16 +295,20 @@ impl<'a> Scan<'a> {
         }
     }
 
+    #[cold]
     fn unexpected(&self, at: usize, expected: &str) -> Stop {
         let found: Vec<u8> = self.text[at..].iter().copied().take(20).take_while(|byte| *byte != b'\n').collect();
         Stop::Wrong(format!("invalid JSON: {expected} expected, found {}", String::from_utf8_lossy(&found)))
     }
 
     /// The string whose opening quote is in front of a place.
+    #[inline(always)]
     fn string(&self, start: usize) -> Parsed<Value> {
         let (mut at, mut kind) = (start, Shape::Text);
         loop {
-            let found = at + memchr::memchr2(b'"', b'\\', self.text.get(at..).unwrap_or_default()).ok_or(Stop::End)?;
+            let rest = self.text.get(at..).unwrap_or_default();
+            let Some(found) = bytes::find(rest, |chunk| bytes::equal(chunk, [b'"', b'\\'])) else { return Err(Stop::End) };
+            let found = at + found;
             if self.text[found] == b'"' {
                 return Ok(Value { start, end: found, kind });
             }
@@ -290,38 +316,51 @@ impl<'a> Scan<'a> {
         }
     }
 
+    #[inline(always)]
     fn value(&self, start: usize) -> Parsed<Value> {
         match self.text.get(start) {
             None => Err(Stop::End),
             Some(b'"') => self.string(start + 1),
-            Some(b'{' | b'[') => {
-                let mut values = serde_json::Deserializer::from_slice(&self.text[start..]).into_iter::<IgnoredAny>();
-                match values.next() {
-                    Some(Ok(_)) => Ok(Value { start, end: start + values.byte_offset(), kind: Shape::Nested }),
-                    Some(Err(error)) if !error.is_eof() => Err(Stop::Wrong(format!("invalid JSON: {error}"))),
-                    _ => Err(Stop::End),
-                }
-            }
-            Some(_) => {
-                let length =
-                    self.text[start..].iter().position(|byte| matches!(byte, b',' | b'}' | b']') || byte.is_ascii_whitespace());
-                let end = start + length.ok_or(Stop::End)?;
-                let kind = match &self.text[start..end] {
-                    b"null" => Shape::Null,
-                    b"true" | b"false" => Shape::Scalar,
-                    [b'-' | b'0'..=b'9', rest @ ..]
-                        if rest.iter().all(|byte| matches!(byte, b'0'..=b'9' | b'.' | b'-' | b'+' | b'e' | b'E')) =>
-                    {
-                        Shape::Scalar
-                    }
-                    // Python writes them where JSON has nothing.
-                    b"NaN" | b"Infinity" | b"-Infinity" => Shape::Scalar,
-                    _ => return Err(self.unexpected(start, "a value")),
-                };
-                Ok(Value { start, end, kind })
-            }
+            Some(b'-' | b'0'..=b'9') if let Some(end) = self.number(start) => Ok(Value { start, end, kind: Shape::Scalar }),
+            Some(b'{' | b'[') => self.nested(start),
+            Some(_) => self.word(start),
         }
     }
+
+    /// The end of the characters of a number, if the value ends there.
+    #[inline(always)]
+    fn number(&self, start: usize) -> Option<usize> {
+        let others =
+            |chunk: &Chunk| !(bytes::below(chunk, b'9' + 1) & !bytes::below(chunk, b'0') | bytes::equal(chunk, *b".-+eE"));
+        let end = start + bytes::find(&self.text[start..], others)?;
+        ends_value(self.text[end]).then_some(end)
+    }
+
+    fn nested(&self, start: usize) -> Parsed<Value> {
+        let mut values = serde_json::Deserializer::from_slice(&self.text[start..]).into_iter::<IgnoredAny>();
+        match values.next() {
+            Some(Ok(_)) => Ok(Value { start, end: start + values.byte_offset(), kind: Shape::Nested }),
+            Some(Err(error)) if !error.is_eof() => Err(Stop::Wrong(format!("invalid JSON: {error}"))),
+            _ => Err(Stop::End),
+        }
+    }
+
+    fn word(&self, start: usize) -> Parsed<Value> {
+        let end = start + self.text[start..].iter().position(|byte| ends_value(*byte)).ok_or(Stop::End)?;
+        let kind = match &self.text[start..end] {
+            b"null" => Shape::Null,
+            b"true" | b"false" => Shape::Scalar,
+            // Python writes them where JSON has nothing.
+            b"NaN" | b"Infinity" | b"-Infinity" => Shape::Scalar,
+            _ => return Err(self.unexpected(start, "a value")),
+        };
+        Ok(Value { start, end, kind })
+    }
+}
+
+#[inline(always)]
+fn ends_value(byte: u8) -> bool {
+    matches!(byte, b',' | b'}' | b']') || byte.is_ascii_whitespace()
 }
 
 /// A key as a text.
@@ -349,5 +388,43 @@ pub fn compact(text: &[u8], out: &mut Vec<u8>) {
             quoted = !quoted;
         }
         escaped = quoted && *byte == b'\\' && !escaped;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Map, Value};
+    use stoa_kernels::hash::hash_one;
+
+    use super::*;
+
+    #[test]
+    fn random_objects_have_the_fields_that_the_library_finds() {
+        let names = ["a", "ab", "", "a\":1,\"b", "back\\", "a key of more than thirty-two bytes", "é"].map(str::to_owned);
+        let values =
+            ["null", "true", "-12.5", "1234567890123456789", r#""""#, r#""a \"quoted\" text, \\ and \u00e9\n""#, "[1,{}]"];
+        let mut keys = Keys { strict: true, ..Keys::default() };
+        keys.add(&names);
+        for seed in 0..2000 {
+            let draw = |number: usize| hash_one(number as u64, seed) as usize;
+            let blank = |number: usize| ["", "", "", " ", "\n\t"][draw(number) % 5];
+            let member = |at: usize| {
+                let (key, value) = (Value::from(&names[at][..]), values[draw(at + 10) % values.len()]);
+                format!("{}{key}{}:{}{value}{}", blank(at + 20), blank(at + 30), blank(at + 40), blank(at + 50))
+            };
+            let members = (0..names.len()).map(|at| (at + draw(60)) % names.len()).filter(|at| draw(*at) % 4 > 0).map(member);
+            let text = format!("{{{}}}", Vec::from_iter(members).join(","));
+            let (mut records, mut objects) = (Records::default(), Objects::new(text.as_bytes(), true));
+            let cut = &text.as_bytes()[..draw(70) % text.len()];
+            assert!(!Objects::new(cut, false).read(&keys, &mut records).unwrap() && objects.read(&keys, &mut records).unwrap());
+            assert_eq!(objects.line(), text.lines().count() as u64);
+            let expected: Map<String, Value> = serde_json::from_str(&text).unwrap();
+            for (at, name) in names.iter().enumerate() {
+                let value = expected.get(name).filter(|value| !value.is_null());
+                let value = value.map(|value| value.as_str().map_or_else(|| value.to_string(), str::to_owned));
+                let (field, kind) = records.field(at);
+                assert_eq!((kind != Kind::Null).then_some(field), value.as_ref().map(String::as_bytes), "{name} in {text}");
+            }
+        }
     }
 }

@@ -7,14 +7,15 @@ mod dates;
 mod declined;
 mod forms;
 mod numbers;
+mod strings;
 mod temporal;
 mod years;
 
 use std::sync::Arc;
 
 use arrow::array::{
-    Array, ArrayRef, ArrowPrimitiveType, BinaryBuilder, BooleanArray, PrimitiveArray, StringViewArray, StringViewBuilder,
-    UInt64Array,
+    Array, ArrayRef, ArrowPrimitiveType, BinaryBuilder, BooleanArray, BooleanBufferBuilder, PrimitiveArray, StringViewArray,
+    StringViewBuilder, UInt64Array,
 };
 use arrow::buffer::NullBuffer;
 use arrow::datatypes::{
@@ -53,6 +54,12 @@ pub(crate) trait Column<'a>: Copy {
 
     /// The text of a row; `None`: NULL.
     fn get(self, row: usize) -> Option<&'a [u8]>;
+
+    /// The same with any bytes that follow it in memory, which allow loads of a fixed size, and its length.
+    #[inline]
+    fn with_rest(self, row: usize) -> Option<(&'a [u8], usize)> {
+        self.get(row).map(|text| (text, text.len()))
+    }
 
     /// Whether the text of a row was in quotes.
     fn is_quoted(self, _row: usize) -> bool {
@@ -247,8 +254,11 @@ impl<'a, C: Column<'a>> Texts<C> {
         Ok(Arc::new(self.numbers::<T>(numbers::integer)?))
     }
 
-    fn numbers<T: ArrowPrimitiveType>(self, read: impl Fn(&[u8]) -> Option<T::Native>) -> Result<PrimitiveArray<T>, usize> {
-        match self.bare_numbers(&read) {
+    fn numbers<T: ArrowPrimitiveType>(
+        self,
+        read: impl Fn(&[u8]) -> Option<T::Native> + Copy,
+    ) -> Result<PrimitiveArray<T>, usize> {
+        match self.bare_numbers(read) {
             // Only a declared type drops currency symbols.
             Err(row) if !self.inferred && self.column.get(row).and_then(without_currency).is_some() => {
                 let mut plain = Vec::new();
@@ -277,17 +287,15 @@ impl<'a, C: Column<'a>> Texts<C> {
         self,
         mut read: impl FnMut(&[u8]) -> Option<T::Native>,
     ) -> Result<PrimitiveArray<T>, usize> {
-        let rows = self.column.rows();
-        let (mut values, mut valid) = (Vec::with_capacity(rows), Vec::with_capacity(rows));
-        for (row, text) in self.values().enumerate() {
-            let value = match text {
-                Some(text) => read(text).map_or_else(|| self.null(text).then_some(None).ok_or(row), |value| Ok(Some(value)))?,
-                None => None,
-            };
-            values.push(value.unwrap_or_default());
-            valid.push(value.is_some());
+        let (mut values, mut nulls) = (vec![T::Native::default(); self.column.rows()], Vec::new());
+        for (row, value) in values.iter_mut().enumerate() {
+            match self.column.get(row).filter(|text| !(self.empty_is_null && text.is_empty())) {
+                Some(text) if let Some(read) = read(text) => *value = read,
+                Some(text) if !self.null(text) => return Err(row),
+                _ => nulls.push(row),
+            }
         }
-        Ok(PrimitiveArray::new(values.into(), nulls(valid)))
+        Ok(PrimitiveArray::new(values.into(), null_buffer(self.column.rows(), &nulls)))
     }
 
     fn booleans(self) -> Result<ArrayRef, usize> {
@@ -297,12 +305,7 @@ impl<'a, C: Column<'a>> Texts<C> {
     }
 
     fn texts(self) -> Result<ArrayRef, usize> {
-        let rows = self.column.rows();
-        let mut texts = StringViewBuilder::with_capacity(rows);
-        for row in 0..rows {
-            texts.append_option(self.column.get(row).map(|text| std::str::from_utf8(text).map_err(|_| row)).transpose()?);
-        }
-        Ok(Arc::new(texts.finish()))
+        Ok(Arc::new(strings::array(self.column)?))
     }
 
     fn raw_bytes(self) -> ArrayRef {
@@ -333,6 +336,11 @@ impl<'a, C: Column<'a>> Texts<C> {
     }
 }
 
-fn nulls(valid: Vec<bool>) -> Option<NullBuffer> {
-    (!valid.iter().all(|valid| *valid)).then(|| NullBuffer::from(valid))
+/// The validity of `rows` rows, given the numbers of those that are NULL.
+fn null_buffer(rows: usize, nulls: &[usize]) -> Option<NullBuffer> {
+    nulls.first()?;
+    let mut valid = BooleanBufferBuilder::new(rows);
+    valid.append_n(rows, true);
+    nulls.iter().for_each(|row| valid.set_bit(*row, false));
+    Some(valid.finish().into())
 }

@@ -3,8 +3,46 @@
 
 /// Digits that an `i64` holds whatever they are.
 const SHORT: usize = 18;
+/// The powers of ten up to the largest precision of a decimal.
+const POWERS: [i128; 39] = {
+    let (mut powers, mut exponent) = ([1; 39], 1);
+    while exponent < powers.len() {
+        powers[exponent] = 10 * powers[exponent - 1];
+        exponent += 1;
+    }
+    powers
+};
+
+/// A number of at most [`SHORT`] characters after an optional minus sign: digits, and at most one point.
+struct Short {
+    is_negative: bool,
+    /// All digits as one integer.
+    digits: i64,
+    /// How many of them follow the point.
+    scale: usize,
+}
+
+impl Short {
+    #[inline(always)]
+    fn read(text: &[u8]) -> Option<Short> {
+        let (is_negative, text) = if let [b'-', rest @ ..] = text { (true, rest) } else { (false, text) };
+        if text.len() > SHORT || matches!(text, [] | [b'.']) {
+            return None;
+        }
+        let (mut digits, mut point) = (0, None);
+        for (at, byte) in text.iter().enumerate() {
+            match byte.wrapping_sub(b'0') {
+                digit @ 0..10 => digits = digits * 10 + i64::from(digit),
+                _ if *byte == b'.' && point.is_none() => point = Some(at),
+                _ => return None,
+            }
+        }
+        Some(Short { is_negative, digits, scale: point.map_or(0, |at| text.len() - 1 - at) })
+    }
+}
 
 /// An integer; a fraction of zeros is none.
+#[inline(always)]
 pub(crate) fn integer<T: TryFrom<i64> + TryFrom<i128>>(text: &[u8]) -> Option<T> {
     match short(text, 0) {
         Some(value) => value.try_into().ok(),
@@ -13,35 +51,21 @@ pub(crate) fn integer<T: TryFrom<i64> + TryFrom<i128>>(text: &[u8]) -> Option<T>
 }
 
 /// A decimal of at most so many digits, and so many of them behind the point, rounded half away from zero, or none if that changes it.
+#[inline(always)]
 pub(crate) fn decimal(text: &[u8], (precision, scale): (u8, i8), exact: bool) -> Option<i128> {
     let value = match u8::try_from(scale).ok().and_then(|scale| short(text, usize::from(scale))) {
         Some(value) => value.into(),
         None => scaled(text, scale.into()).filter(|(_, is_same)| *is_same || !exact)?.0,
     };
-    let limit = 10u128.checked_pow(precision.into())?;
-    (value.unsigned_abs() < limit).then_some(value)
+    (value.unsigned_abs() < POWERS.get(usize::from(precision))?.unsigned_abs()).then_some(value)
 }
 
-/// Digits with a minus sign or none, and a point with at most `scale` digits behind it, times `10^scale`.
+/// A [`Short`] number with at most `scale` digits after the point, times `10^scale`.
+#[inline(always)]
 fn short(text: &[u8], scale: usize) -> Option<i64> {
-    let digits = text.strip_prefix(b"-").unwrap_or(text);
-    if digits.is_empty() || digits.len() + scale > SHORT {
-        return None;
-    }
-    let (mut value, mut behind) = (0i64, None);
-    for byte in digits {
-        match byte {
-            b'0'..=b'9' => {
-                value = value * 10 + i64::from(byte - b'0');
-                behind = behind.map(|n| n + 1);
-            }
-            b'.' if behind.is_none() && digits.len() > 1 => behind = Some(0),
-            _ => return None,
-        }
-    }
-    let missing = scale.checked_sub(behind.unwrap_or(0))?;
-    let value = value * 10i64.pow(missing as u32);
-    Some(if digits.len() < text.len() { -value } else { value })
+    let number = Short::read(text)?;
+    let value = number.digits.checked_mul(*POWERS[..=SHORT].get(scale.checked_sub(number.scale)?)? as i64)?;
+    Some(if number.is_negative { -value } else { value })
 }
 
 /// A number with a sign, a point and an exponent, or without, times `10^scale`, rounded half away from zero; and whether that is exact.
@@ -105,30 +129,17 @@ pub(crate) fn keeps_digits(text: &[u8], value: f64) -> bool {
 }
 
 /// The same for the most usual type.
+#[inline(always)]
 pub(crate) fn double(text: &[u8]) -> Option<f64> {
     short_double(text).or_else(|| float(text, |value: &f64| value.is_infinite()))
 }
 
 /// Few digits with a point or none. They are exact as an integer, as the power of ten is by which it is divided, so that one rounding is left.
+#[inline(always)]
 fn short_double(text: &[u8]) -> Option<f64> {
-    const POWERS: [f64; 16] = [1.0, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14, 1e15];
-    let digits = text.strip_prefix(b"-").unwrap_or(text);
-    if digits.is_empty() || digits.len() > POWERS.len() {
-        return None;
-    }
-    let (mut value, mut behind) = (0u64, None);
-    for byte in digits {
-        match byte {
-            b'0'..=b'9' => {
-                value = value * 10 + u64::from(byte - b'0');
-                behind = behind.map(|n| n + 1);
-            }
-            b'.' if behind.is_none() && digits.len() > 1 => behind = Some(0),
-            _ => return None,
-        }
-    }
-    let value = (value < 1 << f64::MANTISSA_DIGITS).then(|| value as f64 / POWERS[behind.unwrap_or(0)])?;
-    Some(if digits.len() < text.len() { -value } else { value })
+    let number = Short::read(text).filter(|number| number.digits < 1 << f64::MANTISSA_DIGITS)?;
+    let value = number.digits as f64 / POWERS[number.scale] as i64 as f64;
+    Some(if number.is_negative { -value } else { value })
 }
 
 /// A truth value in any of the words of a cast.
@@ -155,9 +166,9 @@ pub(crate) fn bytes(text: &[u8], out: &mut Vec<u8>) -> Option<()> {
 }
 
 /// Whether a number begins with a zero that it would not keep: a code rather than a number.
+#[inline(always)]
 pub(crate) fn is_code(text: &[u8]) -> bool {
-    let text = text.strip_prefix(b"-").unwrap_or(text);
-    matches!(text, [b'0', b'0'..=b'9', ..])
+    matches!(text, [b'0', b'0'..=b'9', ..] | [b'-', b'0', b'0'..=b'9', ..])
 }
 
 #[cfg(test)]
@@ -223,6 +234,28 @@ mod tests {
             assert_eq!(double(text.as_bytes()).map(f64::to_bits), Some(nearest.to_bits()), "{text}");
         }
         assert_eq!((double(b"."), double(b"1.2.3"), double(b""), double(b"1e400")), (None, None, None, None));
+    }
+
+    #[test]
+    fn random_numbers_are_those_of_the_library() {
+        for seed in 0..50_000 {
+            let draw = |number: u64| stoa_kernels::hash::hash_one(number, seed) as usize;
+            let mut text: String = (0..draw(0) % 21).map(|at| char::from(b"0123456789"[draw(at as u64 + 9) % 10])).collect();
+            for (number, extra) in [(1, '.'), (2, '.'), (3, ':')] {
+                if draw(number) % (2 << (2 * number - 2)) == 0 {
+                    text.insert(draw(number + 3) % (text.len() + 1), extra);
+                }
+            }
+            let text = ["", "-"][draw(7) % 2].to_owned() + &text;
+            assert_eq!(double(text.as_bytes()).map(f64::to_bits), text.parse().ok().map(f64::to_bits), "{text}");
+            let (whole, fraction) = text.split_once('.').unwrap_or((&text, ""));
+            if fraction.len() <= 4 && text.parse::<f64>().is_ok() {
+                assert_eq!(decimal(text.as_bytes(), (38, 4), true), format!("{whole}{fraction:0<4}").parse().ok(), "{text}");
+            }
+            if !text.contains('.') {
+                assert_eq!(integer::<i64>(text.as_bytes()), text.parse().ok(), "{text}");
+            }
+        }
     }
 
     #[test]

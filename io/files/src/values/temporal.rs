@@ -64,7 +64,7 @@ pub(super) fn starts_with_year(text: &[u8]) -> bool {
 }
 
 /// As [`stored_timestamp`], for a DATE.
-#[inline]
+#[inline(always)]
 pub(super) fn stored_date(text: &[u8], forms: &Forms) -> Option<i32> {
     plain_date(text).or_else(|| i32::try_from(stored_timestamp(text, forms, false, false)?.div_euclid(DAY)).ok())
 }
@@ -107,6 +107,7 @@ fn split(text: &[u8]) -> (&[u8], Option<&[u8]>) {
 }
 
 /// `YYYY-MM-DD`.
+#[inline(always)]
 fn plain_date(text: &[u8]) -> Option<i32> {
     let [y1, y2, y3, y4, b'-', m1, m2, b'-', d1, d2] = text else { return None };
     checked_days_of(pair(*y1, *y2)? * 100 + pair(*y3, *y4)?, pair(*m1, *m2)?, pair(*d1, *d2)?)
@@ -117,6 +118,7 @@ fn any_date(text: &[u8]) -> Option<i32> {
     Date32Type::parse(std::str::from_utf8(text).ok()?)
 }
 
+#[inline(always)]
 fn pair(tens: u8, ones: u8) -> Option<i32> {
     (tens.is_ascii_digit() && ones.is_ascii_digit()).then(|| i32::from(tens - b'0') * 10 + i32::from(ones - b'0'))
 }
