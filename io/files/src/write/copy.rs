@@ -236,7 +236,8 @@ fn folders(batch: &RecordBatch) -> std::io::Result<Vec<(String, Vec<u32>)>> {
     for row in 0..batch.num_rows() {
         folder.clear();
         for (key, name) in names.iter().enumerate() {
-            let value = texts.get(row, key, &mut value)?.map_or_else(|| NULL_FOLDER.to_owned(), encoded);
+            value.clear();
+            let value = if texts.write(row, key, &mut value)? { encoded(&value) } else { NULL_FOLDER.to_owned() };
             let slash = if folder.is_empty() { "" } else { "/" };
             // A string takes all that is written to it.
             let _ = write!(folder, "{slash}{name}={value}");

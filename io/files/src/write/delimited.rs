@@ -4,8 +4,8 @@ use std::io::{self, Write};
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
+use stoa_kernels::bytes::{self, Chunk};
 
-use super::texts::has_any;
 use super::{BUFFER, Texts};
 use crate::{Format, Options};
 
@@ -44,7 +44,11 @@ impl Delimited {
         }
         let mut line = Vec::new();
         for field in schema.fields() {
-            self.field(field.name(), &mut line);
+            let name = field.name().as_bytes();
+            match self.is_ambiguous(name) || bytes::find(name, self.special()).is_some() {
+                true => self.protect(name, &mut line),
+                false => line.extend_from_slice(name),
+            }
             line.push(self.delimiter);
         }
         end(&mut line);
@@ -54,15 +58,16 @@ impl Delimited {
     /// Writes a line a row.
     pub fn rows(&mut self, out: &mut dyn Write, batch: &RecordBatch) -> io::Result<()> {
         let texts = Texts::new(batch)?;
-        let (mut lines, mut scratch) = (Vec::with_capacity(BUFFER), String::new());
+        let (columns, special, mut lines) = (texts.columns()?, self.special(), Vec::with_capacity(2 * BUFFER));
         for row in 0..batch.num_rows() {
             if self.null_rows > Some(1) {
                 lines.push(b'\n');
             }
             let start = lines.len();
-            for column in 0..batch.num_columns() {
-                match texts.get(row, column, &mut scratch)? {
-                    Some(text) => self.field(text, &mut lines),
+            for column in &columns {
+                match column.get(row) {
+                    Some(text) if self.is_ambiguous(text.bytes) || text.has_any(special) => self.protect(text.bytes, &mut lines),
+                    Some(text) => text.append_to(&mut lines),
                     None => lines.extend_from_slice(self.null.as_bytes()),
                 }
                 lines.push(self.delimiter);
@@ -81,28 +86,39 @@ impl Delimited {
         out.write_all(&lines)
     }
 
-    /// Adds a text as a field that is read as this text.
-    #[inline]
-    fn field(&self, text: &str, out: &mut Vec<u8>) {
-        let special = |byte: u8, quote: u8| (byte == self.delimiter) | (byte == quote) | (byte == b'\n') | (byte == b'\r');
+    /// The test for the bytes that call for quotes or escapes.
+    fn special(&self) -> impl Fn(&Chunk) -> u16 + Copy + use<> {
+        let [first, second, third] = self.quote.map_or(*b"\"\\\t", |quote| [quote; 3]);
+        let special = [self.delimiter, b'\n', b'\r', first, second, third];
+        #[inline(always)]
+        move |chunk| bytes::equal(chunk, special)
+    }
+
+    /// Whether a text would be read as NULL.
+    #[inline(always)]
+    fn is_ambiguous(&self, text: &[u8]) -> bool {
+        text.is_empty() || bytes::same(text, self.null.as_bytes())
+    }
+
+    /// Adds a text in quotes or with escapes.
+    fn protect(&self, text: &[u8], out: &mut Vec<u8>) {
         match self.quote {
-            Some(quote) if text == self.null || text.is_empty() || has_any(text, |byte| special(byte, quote)) => {
+            Some(quote) => {
                 out.push(quote);
                 let mut start = 0;
                 // Each quote ends one part and begins the next.
-                for at in memchr::memchr_iter(quote, text.as_bytes()) {
-                    out.extend_from_slice(&text.as_bytes()[std::mem::replace(&mut start, at)..=at]);
+                for at in memchr::memchr_iter(quote, text) {
+                    out.extend_from_slice(&text[std::mem::replace(&mut start, at)..=at]);
                 }
-                out.extend_from_slice(&text.as_bytes()[start..]);
+                out.extend_from_slice(&text[start..]);
                 out.push(quote);
             }
-            Some(_) => out.extend_from_slice(text.as_bytes()),
             None => {
                 // Otherwise the quotes would seem to enclose the field.
-                if text.len() > 1 && text.starts_with('"') && text.ends_with('"') {
+                if matches!(text, [b'"', .., b'"']) {
                     out.push(b'\\');
                 }
-                for byte in text.bytes() {
+                for &byte in text {
                     match byte {
                         b'\\' => out.extend_from_slice(b"\\\\"),
                         b'\t' => out.extend_from_slice(b"\\t"),

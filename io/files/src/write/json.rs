@@ -4,8 +4,9 @@ use std::io::{self, Write};
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::{DataType, FieldRef};
+use stoa_kernels::bytes;
 
-use super::texts::has_any;
+use super::texts::Text;
 use super::{BUFFER, Texts};
 
 /// The end of an array.
@@ -19,16 +20,17 @@ pub(super) fn rows(out: &mut dyn Write, batch: &RecordBatch, mut first: Option<&
     };
     let names: Vec<String> = fields.iter().enumerate().map(name).collect::<io::Result<_>>()?;
     let forms = Vec::from_iter(fields.iter().map(|field| Form::of(field.data_type())));
-    let (texts, mut scratch, mut lines) = (Texts::new(batch)?, String::new(), Vec::with_capacity(BUFFER));
+    let texts = Texts::new(batch)?;
+    let (columns, mut lines) = (texts.columns()?, Vec::with_capacity(2 * BUFFER));
     for row in 0..batch.num_rows() {
         lines.extend_from_slice(match first.as_mut().map(|first| std::mem::replace(*first, false)) {
             None => b"{",
             Some(true) => b"\n{",
             Some(false) => b",\n{",
         });
-        for (column, (name, form)) in names.iter().zip(&forms).enumerate() {
+        for (column, (name, form)) in columns.iter().zip(names.iter().zip(&forms)) {
             lines.extend_from_slice(name.as_bytes());
-            match texts.get(row, column, &mut scratch)? {
+            match column.get(row) {
                 Some(text) => form.write(text, &mut lines)?,
                 None => lines.extend_from_slice(b"null"),
             }
@@ -62,14 +64,17 @@ impl Form {
         }
     }
 
-    fn write(self, text: &str, out: &mut Vec<u8>) -> io::Result<()> {
+    #[inline(always)]
+    fn write(self, text: Text<'_>, out: &mut Vec<u8>) -> io::Result<()> {
         match self {
-            Form::Plain => out.extend_from_slice(text.as_bytes()),
-            Form::Float if text.ends_with(|last: char| last.is_ascii_digit()) => out.extend_from_slice(text.as_bytes()),
-            _ if has_any(text, |byte| (byte < b' ') | (byte == b'"') | (byte == b'\\')) => serde_json::to_writer(out, text)?,
+            Form::Plain => text.append_to(out),
+            Form::Float if text.bytes.last().is_some_and(u8::is_ascii_digit) => text.append_to(out),
+            _ if text.has_any(|chunk| bytes::below(chunk, b' ') | bytes::equal(chunk, [b'"', b'\\'])) => {
+                serde_json::to_writer(out, simdutf8::basic::from_utf8(text.bytes).map_err(io::Error::other)?)?;
+            }
             _ => {
                 out.push(b'"');
-                out.extend_from_slice(text.as_bytes());
+                text.append_to(out);
                 out.push(b'"');
             }
         }

@@ -4,7 +4,7 @@ mod copy;
 mod deferred;
 mod delimited;
 mod json;
-mod parquet_types;
+mod parquet;
 mod target;
 mod texts;
 
@@ -15,14 +15,9 @@ use arrow::array::{ArrayRef, AsArray, RecordBatch, RecordBatchOptions};
 use arrow::datatypes::SchemaRef;
 use arrow::error::ArrowError;
 use arrow::ipc::writer::StreamWriter;
-use parquet::arrow::ArrowWriter;
-use parquet::arrow::arrow_writer::ArrowWriterOptions;
-use parquet::basic::{Compression as Codec, GzipLevel, ZstdLevel};
-use parquet::file::properties::WriterProperties;
 
 use self::delimited::Delimited;
-use self::parquet_types::storable;
-use crate::parquet::logical_types;
+use self::parquet::ParquetWriter;
 use crate::{Compression, Format, Options};
 
 pub use self::copy::CopyWriter;
@@ -31,9 +26,6 @@ pub use self::texts::Texts;
 
 /// Bytes of text that are written at once.
 const BUFFER: usize = 64 * 1024;
-/// Rows of a row group of Parquet, and bytes after which it ends sooner.
-const GROUP_ROWS: usize = 1 << 20;
-const GROUP_BYTES: usize = 128 << 20;
 
 /// Writes rows as they come.
 pub struct RowWriter {
@@ -47,7 +39,7 @@ enum Open {
         first: Option<bool>,
     },
     Arrow(Box<StreamWriter<Vec<u8>>>),
-    Parquet(Box<ArrowWriter<Vec<u8>>>),
+    Parquet(Box<ParquetWriter>),
 }
 
 impl RowWriter {
@@ -73,14 +65,8 @@ impl RowWriter {
                 Open::Arrow(Box::new(writer))
             }
             Format::Parquet => {
-                let schema = storable(&RecordBatch::new_empty(schema.clone())).map_err(io::Error::other)?.schema();
-                let properties = WriterProperties::builder()
-                    .set_compression(codec(options.compression))
-                    .set_max_row_group_row_count(Some(GROUP_ROWS))
-                    .build();
-                let declared = logical_types::from_arrow(&schema).map_err(io::Error::other)?;
-                let options = ArrowWriterOptions::new().with_properties(properties).with_parquet_schema(declared);
-                Open::Parquet(Box::new(ArrowWriter::try_new_with_options(Vec::new(), schema, options).map_err(io::Error::other)?))
+                let compression = options.compression.unwrap_or(Compression::Zstd);
+                Open::Parquet(Box::new(ParquetWriter::new(schema, compression).map_err(io::Error::other)?))
             }
         };
         Ok(RowWriter { open })
@@ -111,11 +97,8 @@ impl RowWriter {
                 hand_on(out, writer.get_mut())
             }
             Open::Parquet(writer) => {
-                writer.write(&storable(batch).map_err(io::Error::other)?).map_err(io::Error::other)?;
-                if writer.in_progress_size() >= GROUP_BYTES {
-                    writer.flush().map_err(io::Error::other)?;
-                }
-                hand_on(out, writer.inner_mut())
+                writer.write(batch).map_err(io::Error::other)?;
+                hand_on(out, writer.written())
             }
         }
     }
@@ -123,7 +106,7 @@ impl RowWriter {
     /// Bytes that are not written yet, since a part of the file is written as a whole.
     pub(crate) fn pending(&self) -> u64 {
         match &self.open {
-            Open::Parquet(writer) => writer.in_progress_size() as u64,
+            Open::Parquet(writer) => writer.pending() as u64,
             Open::Delimited(_) | Open::Json { .. } | Open::Arrow(_) => 0,
         }
     }
@@ -140,7 +123,7 @@ impl RowWriter {
                 writer.finish().map_err(io::Error::other)?;
                 hand_on(out, writer.get_mut())
             }
-            Open::Parquet(writer) => out.write_all(&writer.into_inner().map_err(io::Error::other)?),
+            Open::Parquet(writer) => out.write_all(&writer.finish().map_err(io::Error::other)?),
         }
     }
 }
@@ -152,16 +135,6 @@ fn with_own_strings(batch: &RecordBatch) -> io::Result<RecordBatch> {
     let options = RecordBatchOptions::new().with_row_count(Some(batch.num_rows()));
     RecordBatch::try_new_with_options(batch.schema(), columns.collect::<Result<_, _>>().map_err(io::Error::other)?, &options)
         .map_err(io::Error::other)
-}
-
-/// How columns of Parquet are compressed.
-fn codec(compression: Option<Compression>) -> Codec {
-    match compression {
-        None | Some(Compression::Zstd) => Codec::ZSTD(ZstdLevel::default()),
-        Some(Compression::None) => Codec::UNCOMPRESSED,
-        Some(Compression::Gzip) => Codec::GZIP(GzipLevel::default()),
-        Some(Compression::Snappy) => Codec::SNAPPY,
-    }
 }
 
 /// Hands on what a writer has written.

@@ -1,28 +1,31 @@
-//! Values as they look in every textual format.
+//! Values as they look in every textual format. Whole columns are cast to strings, which the writers then copy.
 
 use std::io;
+use std::ops::RangeInclusive;
+use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, StringViewArray};
-use arrow::buffer::NullBuffer;
+use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, RecordBatch, StringViewArray, StringViewBuilder};
+use arrow::buffer::{Buffer, NullBuffer};
+use arrow::compute::{CastOptions, cast, cast_with_options};
 use arrow::datatypes::{DataType, Date32Type, TimeUnit, TimestampMicrosecondType};
-use arrow::util::display::{ArrayFormatter, FormatOptions};
+use arrow::error::ArrowError;
+use arrow::util::display::FormatOptions;
+use stoa_kernels::bytes::{self, Chunk};
+use stoa_kernels::views::{INLINE, bytes_of};
 
 use crate::printable;
 
 const FORMAT: FormatOptions<'static> = FormatOptions::new().with_timestamp_format(Some("%Y-%m-%d %H:%M:%S%.f"));
-/// Dates within so many days of 1970 are inside the calendar of the formatter, which reports the others.
-const NEAR_DAYS: u64 = 90_000_000;
-const MICROS_PER_DAY: u64 = 86_400_000_000;
+/// The days that can be read back: the years -262,143 to 262,142.
+const DAYS: RangeInclusive<i64> = -96_465_292..=95_026_236;
+const MICROS_PER_DAY: i64 = 86_400_000_000;
 
 /// The values of a batch as texts.
 pub struct Texts<'a> {
     batch: &'a RecordBatch,
-    columns: Vec<ColumnTexts<'a>>,
-}
-
-enum ColumnTexts<'a> {
-    Formatter(ArrayFormatter<'a>, Option<NullBuffer>),
-    Strings(StringViewArray),
+    columns: Vec<StringViewArray>,
+    /// For each column that has dates beyond [`DAYS`], their rows.
+    out_of_range: Vec<Option<BooleanArray>>,
 }
 
 impl<'a> Texts<'a> {
@@ -32,14 +35,9 @@ impl<'a> Texts<'a> {
     /// If a type has no text.
     pub fn new(batch: &'a RecordBatch) -> io::Result<Texts<'a>> {
         let printed = printable(batch).map_err(io::Error::other)?;
-        let columns = batch.columns().iter().zip(printed.columns()).map(|(column, printed)| {
-            if *printed.data_type() == DataType::Utf8View || has_fast_cast(printed) {
-                Ok(ColumnTexts::Strings(stoa_functions::cast(printed, &DataType::Utf8View, false)?.as_string_view().clone()))
-            } else {
-                ArrayFormatter::try_new(column.as_ref(), &FORMAT).map(|own| ColumnTexts::Formatter(own, column.logical_nulls()))
-            }
-        });
-        Ok(Texts { batch, columns: columns.collect::<Result<_, _>>().map_err(io::Error::other)? })
+        let columns = printed.columns().iter().map(|column| Ok(strings(column)?.as_string_view().clone()));
+        let columns = columns.collect::<Result<_, ArrowError>>().map_err(io::Error::other)?;
+        Ok(Texts { batch, columns, out_of_range: printed.columns().iter().map(out_of_range).collect() })
     }
 
     /// Writes a value behind what `out` has; false if it is NULL.
@@ -47,78 +45,154 @@ impl<'a> Texts<'a> {
     /// # Errors
     /// If it has no text.
     pub fn write(&self, row: usize, column: usize, out: &mut String) -> io::Result<bool> {
-        Ok(self.get(row, column, &mut String::new())?.map(|text| out.push_str(text)).is_some())
-    }
-
-    /// A value, which may be written to `scratch`; `None` if it is NULL.
-    #[inline]
-    pub(super) fn get<'t>(&'t self, row: usize, column: usize, scratch: &'t mut String) -> io::Result<Option<&'t str>> {
-        match &self.columns[column] {
-            ColumnTexts::Strings(strings) => Ok(strings.is_valid(row).then(|| strings.value(row))),
-            ColumnTexts::Formatter(_, Some(nulls)) if nulls.is_null(row) => Ok(None),
-            ColumnTexts::Formatter(formatter, _) => {
-                scratch.clear();
-                formatter.value(row).write(scratch).map_err(|_| self.out_of_range(column))?;
-                Ok(Some(scratch))
-            }
+        let strings = &self.columns[column];
+        if strings.is_null(row) {
+            return Ok(false);
         }
+        if self.out_of_range[column].as_ref().is_some_and(|rows| rows.value(row)) {
+            return Err(self.range_error(column));
+        }
+        out.push_str(strings.value(row));
+        Ok(true)
     }
 
-    /// Only dates and timestamps reach further than what can be written.
-    fn out_of_range(&self, column: usize) -> io::Error {
+    /// All columns, for a writer of all rows.
+    pub(super) fn columns(&self) -> io::Result<Vec<TextColumn<'_>>> {
+        if let Some(column) = self.out_of_range.iter().position(Option::is_some) {
+            return Err(self.range_error(column));
+        }
+        let columns = self.columns.iter();
+        Ok(columns.map(|own| TextColumn { views: own.views(), buffers: own.data_buffers(), nulls: own.nulls() }).collect())
+    }
+
+    fn range_error(&self, column: usize) -> io::Error {
         let name = self.batch.schema_ref().field(column).name();
         io::Error::other(format!("column '{name}' has a date out of range: the limit is 262,142 years from year 0"))
     }
 }
 
-/// Whether the cast to text, which works on whole columns, gives the texts of the formatter.
-fn has_fast_cast(column: &ArrayRef) -> bool {
+fn strings(column: &ArrayRef) -> Result<ArrayRef, ArrowError> {
+    use DataType as T;
     match column.data_type() {
-        DataType::Date32 => {
-            column.as_primitive::<Date32Type>().values().iter().all(|day| u64::from(day.unsigned_abs()) < NEAR_DAYS)
+        T::Binary | T::LargeBinary | T::BinaryView | T::FixedSizeBinary(_) => Ok(hexadecimal(&cast(column, &T::BinaryView)?)),
+        T::Dictionary(_, values) => strings(&cast(column, values)?),
+        // SQL has no such units, so its cast would drop digits.
+        T::Timestamp(unit, _) | T::Time64(unit) if *unit != TimeUnit::Microsecond => {
+            cast_with_options(column, &T::Utf8View, &CastOptions { safe: false, format_options: FORMAT })
         }
-        DataType::Timestamp(TimeUnit::Microsecond, None) => {
-            let times = column.as_primitive::<TimestampMicrosecondType>().values();
-            times.iter().all(|micros| micros.unsigned_abs() < NEAR_DAYS * MICROS_PER_DAY)
-        }
-        ty => ty.is_signed_integer() || matches!(ty, DataType::Decimal64(..)),
+        _ => stoa_functions::cast(column, &T::Utf8View, false),
     }
 }
 
-/// Whether a text has one of some bytes. It has no early exit, so that the compiler can vectorize it.
-#[inline]
-pub(super) fn has_any(text: &str, is_special: impl Fn(u8) -> bool) -> bool {
-    text.bytes().fold(false, |found, byte| found | is_special(byte))
+fn hexadecimal(column: &ArrayRef) -> ArrayRef {
+    let (mut strings, mut text) = (StringViewBuilder::with_capacity(column.len()), String::new());
+    let digit = |nibble: u8| char::from(b"0123456789abcdef"[usize::from(nibble)]);
+    for value in column.as_binary_view() {
+        text.clear();
+        text.extend(value.unwrap_or_default().iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]));
+        strings.append_option(value.map(|_| &text));
+    }
+    Arc::new(strings.finish())
+}
+
+fn out_of_range(column: &ArrayRef) -> Option<BooleanArray> {
+    let rows = match column.data_type() {
+        DataType::Date32 => BooleanArray::from_unary(column.as_primitive::<Date32Type>(), |day| !DAYS.contains(&day.into())),
+        DataType::Timestamp(TimeUnit::Microsecond, _) => {
+            let micros = DAYS.start() * MICROS_PER_DAY..(DAYS.end() + 1) * MICROS_PER_DAY;
+            BooleanArray::from_unary(column.as_primitive::<TimestampMicrosecondType>(), |time| !micros.contains(&time))
+        }
+        _ => return None,
+    };
+    (rows.true_count() > 0).then_some(rows)
+}
+
+/// The texts of one column.
+pub(super) struct TextColumn<'a> {
+    views: &'a [u128],
+    buffers: &'a [Buffer],
+    nulls: Option<&'a NullBuffer>,
+}
+
+impl<'a> TextColumn<'a> {
+    /// The text of a row; `None` if it is NULL.
+    #[inline(always)]
+    pub fn get(&self, row: usize) -> Option<Text<'a>> {
+        let view = &self.views[row];
+        self.nulls.is_none_or(|nulls| nulls.is_valid(row)).then(|| Text { bytes: bytes_of(view, self.buffers), view })
+    }
+}
+
+/// A string with its view. A short one is tested and copied as the one chunk that the view holds.
+#[derive(Clone, Copy)]
+pub(super) struct Text<'a> {
+    pub bytes: &'a [u8],
+    view: &'a u128,
+}
+
+impl Text<'_> {
+    #[inline(always)]
+    fn chunk(self) -> Option<Chunk> {
+        (self.bytes.len() <= INLINE as usize).then(|| (*self.view >> 32).to_le_bytes())
+    }
+
+    /// Whether any byte passes `test`.
+    #[inline(always)]
+    pub fn has_any(self, test: impl Fn(&Chunk) -> u16) -> bool {
+        match self.chunk() {
+            Some(chunk) => test(&chunk) & !(u16::MAX << self.bytes.len()) != 0,
+            None => bytes::find(self.bytes, test).is_some(),
+        }
+    }
+
+    #[inline(always)]
+    pub fn append_to(self, out: &mut Vec<u8>) {
+        let Some(chunk) = self.chunk() else { return out.extend_from_slice(self.bytes) };
+        let end = out.len() + self.bytes.len();
+        out.extend_from_slice(&chunk);
+        out.truncate(end);
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
-    use arrow::array::{Date32Array, Decimal64Array, Int8Array, Int64Array, TimestampMicrosecondArray};
+    use arrow::array::{BinaryArray, Float64Array, Int64Array, NullArray};
+    use arrow::util::display::ArrayFormatter;
+    use stoa_kernels::hash::hash_one;
 
     use super::*;
 
     #[test]
-    fn casts_and_the_formatter_agree() {
-        let numbers = [0, 1, -1, 1000, 1_500_000, -719_529, 2_932_897, 89_999_999, -89_999_999];
-        let values = |scale: i64| numbers.into_iter().map(move |number: i64| Some(number * scale)).chain([None]);
-        let columns: [ArrayRef; 7] = [
-            Arc::new(Int64Array::from_iter(values(1))),
-            Arc::new(Int64Array::from_iter(values(100_000_000_000))),
-            Arc::new(Int8Array::from_iter(values(1).map(|value| value.map(|value| value as i8)))),
-            Arc::new(Date32Array::from_iter(values(1).map(|day| day.map(|day| day as i32)))),
-            Arc::new(Decimal64Array::from_iter(values(1)).with_precision_and_scale(18, 4).unwrap()),
-            Arc::new(TimestampMicrosecondArray::from_iter(values(1))),
-            Arc::new(TimestampMicrosecondArray::from_iter(values(86_399_999_000))),
-        ];
+    fn texts_are_those_of_arrows_formatter() {
+        use DataType as T;
+        let limits = [DAYS.start() - 1, *DAYS.start(), *DAYS.end(), DAYS.end() + 1];
+        let edges = limits.into_iter().flat_map(|day| [day, day * MICROS_PER_DAY - 1, day * MICROS_PER_DAY]);
+        let random = (0..640).map(|number| hash_one(number, 1).cast_signed() >> (number % 64));
+        let numbers: Vec<Option<i64>> = edges.chain(random).chain([1000, 1_500_000]).map(Some).chain([None]).collect();
+        let to = |array: &ArrayRef, ty: T| cast(array, &ty).unwrap();
+        let wide: ArrayRef = Arc::new(Int64Array::from(numbers.clone()));
+        let times: ArrayRef = Arc::new(Int64Array::from_iter(numbers.iter().map(|n| n.map(|n| n.rem_euclid(MICROS_PER_DAY)))));
+        let types = [T::Boolean, T::Int8, T::UInt64, T::Float32, T::Decimal64(18, 4), T::Decimal128(38, 10), T::Utf8];
+        let units = [TimeUnit::Microsecond, TimeUnit::Nanosecond];
+        let mut columns =
+            Vec::from_iter(types.into_iter().chain(units.map(|unit| T::Timestamp(unit, None))).map(|ty| to(&wide, ty)));
+        columns.extend(units.map(|unit| to(&times, T::Time64(unit))));
+        columns.extend([
+            to(&to(&wide, T::Int32), T::Date32),
+            to(&to(&wide, T::Utf8), T::Dictionary(T::Int32.into(), T::Utf8.into())),
+            Arc::new(Float64Array::from_iter(numbers.iter().map(|n| n.map(|n| f64::from_bits(n.cast_unsigned()))))),
+            Arc::new(BinaryArray::from_iter(numbers.iter().map(|n| n.map(i64::to_le_bytes)))),
+            Arc::new(NullArray::new(2)),
+            wide,
+        ]);
         for column in columns {
-            assert!(has_fast_cast(&column));
             let batch = RecordBatch::try_from_iter([("x", column.clone())]).unwrap();
             let (texts, formatter) = (Texts::new(&batch).unwrap(), ArrayFormatter::try_new(&column, &FORMAT).unwrap());
             for row in 0..column.len() {
-                let expected = column.is_valid(row).then(|| formatter.value(row).to_string());
-                assert_eq!(texts.get(row, 0, &mut String::new()).unwrap(), expected.as_deref());
+                let is_valid = column.logical_nulls().is_none_or(|nulls| nulls.is_valid(row));
+                let (expected, mut text) = (is_valid.then(|| formatter.value(row).try_to_string()).transpose(), String::new());
+                let found = texts.write(row, 0, &mut text).map(|is_valid| is_valid.then_some(text));
+                assert_eq!(found.ok(), expected.ok(), "row {row} of {}", column.data_type());
             }
         }
     }
