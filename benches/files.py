@@ -74,9 +74,10 @@ def run(command: list[str]) -> tuple[Cost, str]:
     return Cost(usage.ru_utime + usage.ru_stime, time.perf_counter() - started, usage.ru_maxrss // 1024), output
 
 
-def remove(path: pathlib.Path) -> None:
+def fresh(path: pathlib.Path) -> pathlib.Path:
     shutil.rmtree(path, ignore_errors=True)
     path.unlink(missing_ok=True)
+    return path
 
 
 def megabytes(path: pathlib.Path) -> float:
@@ -100,7 +101,7 @@ class Engines:
         database = self.work / ("stoa" if is_stoa else "duck.db")
         written = database if case.loads else case.output
         if written:
-            remove(written)
+            fresh(written)
         if is_stoa:
             cost, _ = run([self.program, *case.stoa, "--data", str(database), "--threads", str(self.threads)])
         else:

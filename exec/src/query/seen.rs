@@ -44,8 +44,7 @@ pub(super) struct Seen<'a> {
 }
 
 fn no_groups(types: &[(DataType, Bounds)], ctx: &QueryContext) -> Groups {
-    let (hash_zero, cancel) = (ctx.settings.hash_zero, ctx.cancel.clone());
-    Groups::wide(types, &Choice { dense_bits: 0, pack: false, hash_zero, strings: vec![], cancel })
+    Groups::wide(types, &Choice { settings: ctx.settings.clone(), ..Choice::new(0, &ctx.cancel) })
 }
 
 impl<'a> Seen<'a> {
