@@ -18,8 +18,6 @@
 
 pub mod bitpack;
 pub mod buckets;
-#[doc(hidden)]
-pub mod bytes;
 pub mod calendar;
 pub mod compare;
 pub mod distance;
@@ -29,6 +27,8 @@ pub mod filter;
 pub mod grouped;
 pub mod hash;
 pub mod hybrid;
+#[doc(hidden)]
+pub mod internal;
 pub mod isa;
 pub mod lanes;
 pub mod mask;

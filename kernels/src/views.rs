@@ -30,19 +30,6 @@ fn from_first(first: u128, buffer: u32, offset: u32, length: u32) -> u128 {
     u128::from(place) << 64 | (first << 32) & KEPT[length.min(INLINE + 1) as usize] | u128::from(length)
 }
 
-/// The string of a view whose buffers are `buffers`.
-#[doc(hidden)]
-#[inline(always)]
-pub fn bytes_of<'a>(view: &'a u128, buffers: &'a [impl std::ops::Deref<Target = [u8]>]) -> &'a [u8] {
-    let length = *view as u32 as usize;
-    if length <= INLINE as usize {
-        // SAFETY: the 16 bytes of an integer are initialized, and bytes need no alignment.
-        let all = unsafe { &*std::ptr::from_ref(view).cast::<[u8; 16]>() };
-        return &all[4..4 + length];
-    }
-    &buffers[(*view >> 64) as u32 as usize][(*view >> 96) as usize..][..length]
-}
-
 /// The views of strings in buffer 0, given their offsets and lengths.
 #[must_use]
 pub fn of_places(bytes: &[u8], places: &[(u32, u32)]) -> Vec<u128> {

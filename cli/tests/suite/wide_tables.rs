@@ -1,4 +1,4 @@
-//! Queries of a table with a thousand columns: scans that lack the unused ones, and sums of all of them.
+//! Queries of a table with a thousand columns, whose scans lack the unused ones.
 
 use crate::fused_aggregates::Pair;
 
@@ -32,24 +32,4 @@ fn columns_are_found_however_they_are_read() {
     ] {
         assert_eq!(pair.rows(sql).expect(sql), pair.rows(&format!("{whole}{sql}")).unwrap(), "{sql}");
     }
-}
-
-#[test]
-fn long_sums_are_evaluated_from_left_to_right() {
-    let pair = table();
-    // Integers; then also decimals and doubles, whose rounding depends on the order.
-    let weights: [fn(usize) -> String; 3] =
-        [|k| k.to_string(), |k| format!("{k}.25"), |k| if k < 300 { k.to_string() } else { format!("1.1e{}", k % 17) }];
-    for weight in weights {
-        let terms: Vec<String> = (0..COLUMNS).map(|k| format!("{} {} * c{k}", ["+", "-", "+"][k % 3], weight(k))).collect();
-        let in_steps = terms.chunks(100).fold("SELECT *, id AS s FROM w".to_owned(), |below, terms| {
-            format!("SELECT * REPLACE (s {} AS s) FROM ({below}) x", terms.join(" "))
-        });
-        let sums = pair.rows(&format!("SELECT id, id {} AS s FROM w", terms.join(" "))).unwrap();
-        assert_eq!(sums, pair.rows(&format!("SELECT id, s FROM ({in_steps}) x")).unwrap());
-    }
-    // The total would fit, but not the sum of the first terms.
-    let ones = " + id".repeat(500);
-    assert!(pair.rows(&format!("SELECT 9223372036854775000 {ones} - 9999 FROM w")).is_none());
-    assert!(pair.rows(&format!("SELECT CASE WHEN id < 2 THEN 9223372036854775000 {ones} END FROM w")).is_some());
 }

@@ -17,9 +17,10 @@ use arrow::buffer::{NullBuffer, ScalarBuffer};
 use arrow::datatypes::{DataType, UInt32Type};
 use hashbrown::{DefaultHashBuilder, HashTable};
 use stoa_kernels::bitpack::Affine;
-use stoa_kernels::bytes::same;
 use stoa_kernels::elementwise;
-use stoa_kernels::views::{INLINE, bytes_of};
+use stoa_kernels::internal::bytes::same;
+use stoa_kernels::internal::views::bytes_of;
+use stoa_kernels::views::INLINE;
 
 use super::condition::Kind;
 use super::entries;

@@ -8,7 +8,8 @@ use arrow::array::{
 };
 use arrow::buffer::{BooleanBuffer, Buffer, NullBuffer, OffsetBuffer, ScalarBuffer};
 use arrow::datatypes::{ArrowNativeType, ArrowPrimitiveType, DataType, Float32Type, Float64Type};
-use stoa_kernels::views::{bytes_of, view};
+use stoa_kernels::internal::views::bytes_of;
+use stoa_kernels::views::view;
 use stoa_kernels::{elementwise, mask};
 
 use super::condition::{Condition, Kind, float_key};

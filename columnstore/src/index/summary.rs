@@ -5,7 +5,7 @@ use arrow::buffer::NullBuffer;
 use arrow::datatypes::{DataType, UInt32Type};
 use stoa_kernels::elementwise;
 use stoa_kernels::hash::shard_hash_bytes;
-use stoa_kernels::views::bytes_of;
+use stoa_kernels::internal::views::bytes_of;
 
 use super::distinct::{Codes, Counts, valid_ranges};
 use super::frequent::Frequent;

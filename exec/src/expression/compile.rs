@@ -2,7 +2,7 @@
 
 use stoa_functions::budget::{self, Mark};
 use stoa_functions::unit::Unit;
-use stoa_plan::functions::{Function, MySqlTimeFunction, NumberFunction, OperatorFunction, TextFunction, TimeFunction};
+use stoa_plan::functions::{Function, MySqlTimeFunction, NumberFunction, TextFunction, TimeFunction};
 use stoa_plan::{BinaryOp, DataType, Expr, LambdaCall, LambdaFunction, Literal, UnaryOp, Value};
 
 use super::arithmetic::{Arithmetic, FloatArithmetic};
@@ -16,7 +16,6 @@ use super::function::{Call, Properties};
 use super::lambda::{self, Lambda};
 use super::list::{InList, Set};
 use super::logic::{Is, Logic};
-use super::long_sum::LongSum;
 use super::node::{Compiled, Node};
 use super::pattern::{Language, Matcher, Pattern};
 use super::text::{Concat, Substring};
@@ -97,12 +96,6 @@ impl Compiler<'_> {
                 let parts = args.iter().map(|arg| coerced(below(arg)?, *ty)).collect::<Result<Vec<_>>>()?;
                 let (form, bounds) = self.one_of(parts.iter(), *ty);
                 Ok(Compiled { bounds, ..inner(parts, *ty, 2, |parts| Node::Coalesce(Box::new(Coalesce { parts, form }))) })
-            }
-            Expr::Function { function: Function::Operator(OperatorFunction::SumInOrder), args, ty } => {
-                let [first, Expr::Literal(Literal { value: Value::Str(signs), .. }), terms @ ..] = &args[..] else {
-                    return Err(Error::Internal("a sum has no signs".into()));
-                };
-                long_sum(std::iter::once(first).chain(terms).map(below).collect::<Result<_>>()?, signs, *ty)
             }
             Expr::Function { function, args, ty } => {
                 let args = args.iter().map(below).collect::<Result<Vec<_>>>()?;
@@ -342,24 +335,6 @@ fn arithmetic(op: BinaryOp, left: Compiled, right: Compiled, ty: DataType) -> Re
     node.fallible |= fails;
     node.cost += if fails { 8 } else { 0 };
     Ok(node)
-}
-
-fn long_sum(terms: Vec<Compiled>, signs: &str, ty: DataType) -> Result<Compiled> {
-    if terms.len() != signs.len() + 1 || terms[0].ty != ty || !terms.iter().all(|term| term.ty.is_numeric()) {
-        return Err(Error::Internal("a sum has invalid terms".into()));
-    }
-    let operand = |at: usize, ty, bounds| leaf(Node::Column(at), ty, bounds, vec![at]);
-    let (mut operators, mut bounds) = (Vec::with_capacity(signs.len()), terms[0].bounds);
-    for (sign, term) in signs.bytes().zip(&terms[1..]) {
-        let op = if sign == b'-' { BinaryOp::Sub } else { BinaryOp::Add };
-        let operator = arithmetic(op, operand(0, ty, bounds), operand(1, term.ty, term.bounds), ty)?;
-        bounds = operator.bounds;
-        operators.push(operator);
-    }
-    let fails = operators.iter().any(|operator| operator.fallible);
-    let cost = operators.iter().fold(0u32, |cost, operator| cost.saturating_add(operator.cost));
-    let sum = inner(terms, ty, cost, |terms| Node::LongSum(Box::new(LongSum { terms, operators })));
-    Ok(Compiled { bounds, fallible: sum.fallible || fails, ..sum })
 }
 
 fn unary(op: UnaryOp, input: Compiled) -> Result<Compiled> {

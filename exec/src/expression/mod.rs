@@ -23,7 +23,6 @@ mod function;
 mod lambda;
 mod list;
 mod logic;
-mod long_sum;
 mod monotonic;
 mod node;
 mod pattern;

@@ -17,7 +17,6 @@ use super::function::Call;
 use super::lambda::Lambda;
 use super::list::InList;
 use super::logic::{Is, Logic};
-use super::long_sum::LongSum;
 use super::pattern::Pattern;
 use super::template::Instance;
 use super::text::{Concat, Substring};
@@ -50,7 +49,6 @@ pub(crate) enum Node {
     Constant(ArrayRef),
     Arithmetic(Box<Arithmetic>),
     Float(Box<FloatArithmetic>),
-    LongSum(Box<LongSum>),
     Bits(Box<Bits>),
     Interval(Box<IntervalArithmetic>),
     Compare(Box<Compare>),
@@ -87,7 +85,6 @@ impl Compiled {
             Node::Constant(array) => Ok(Evaluated::Scalar(array.clone())),
             Node::Arithmetic(node) => node.evaluate(batch),
             Node::Float(node) => node.evaluate(batch),
-            Node::LongSum(node) => node.evaluate(batch),
             Node::Bits(node) => node.evaluate(batch),
             Node::Interval(node) => node.evaluate(batch),
             Node::Compare(node) => node.evaluate(batch),
@@ -190,7 +187,6 @@ impl Node {
             Node::Column(_) | Node::Constant(_) | Node::PerEntry(_) | Node::Instance(_) => vec![],
             Node::Arithmetic(node) => node.operands_mut(),
             Node::Float(node) => vec![&mut node.left, &mut node.right],
-            Node::LongSum(node) => node.terms.iter_mut().collect(),
             Node::Bits(node) => vec![&mut node.left, &mut node.right],
             Node::Interval(node) => vec![&mut node.left, &mut node.right],
             Node::Compare(node) => node.operands_mut(),

@@ -1,6 +1,6 @@
 //! Tests of 16 bytes at once, against loops over single bytes.
 
-use stoa_kernels::bytes::{self, Chunk, scalar};
+use stoa_kernels::internal::bytes::{self, Chunk, scalar};
 
 use crate::{Numbers, mask_of};
 

@@ -1,6 +1,7 @@
 //! Run-length and bit-packed values, against an encoder that writes one bit at a time.
 
-use stoa_kernels::hybrid::{Cursor, encode};
+use stoa_kernels::hybrid::Cursor;
+use stoa_kernels::internal::hybrid::encode;
 
 use crate::{LENGTHS, Numbers, levels};
 

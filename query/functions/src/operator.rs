@@ -73,7 +73,6 @@ pub(crate) fn evaluate(function: OperatorFunction, arguments: &Arguments<'_>) ->
         OperatorFunction::BitsToBytes => numbered::bits_to_bytes(arguments),
         OperatorFunction::KeyHash => hash::of_keys(arguments),
         OperatorFunction::SingleRow => single_row(arguments, &expanded()?),
-        OperatorFunction::SumInOrder => refused_for(Cause::NotSupported, "a sum is evaluated by its operators"),
         OperatorFunction::ExactAverage => exact_average(arguments),
     }
 }

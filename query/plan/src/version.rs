@@ -43,7 +43,6 @@ fn call_needs_level_2(function: Function, args: &[Expr]) -> bool {
     match function {
         Function::Operator(O::CollationKey | O::CollationFold) => args.len() > 2 || may_have(Collation::is_version_2_in),
         Function::Operator(O::LabelNumber | O::NumberLabel) => may_have(Collation::is_version_2_in),
-        Function::Operator(O::SumInOrder) => true,
         Function::Operator(O::CutText) => args.len() > 2,
         Function::Text(TextFunction::Upper | TextFunction::Lower) => args.len() > 1,
         Function::Hash(HashFunction::Encode | HashFunction::Decode) => may_have(|format| !matches!(format, "hex" | "base64")),
@@ -73,7 +72,7 @@ fn is_new(function: Function) -> bool {
         Function::Operator(O::AddInZone | O::TruncateInZone | O::InstantToChar | O::UtcOffset | O::IntervalToText) => true,
         Function::Operator(O::TruncateInterval | O::IntervalToChar | O::ScientificField | O::GeneralField | O::PadField) => true,
         Function::Operator(O::LabelNumber | O::NumberLabel | O::BytesToBits | O::BitsToBytes) => true,
-        Function::Operator(O::JsonTable | O::CutText | O::ExactAverage | O::SumInOrder) => true,
+        Function::Operator(O::JsonTable | O::CutText | O::ExactAverage) => true,
         Function::Json(function) => function.is_new(),
         Function::Operator(O::ConcatMembers | O::JsonMinus | O::RangeKey | O::RangeBounds | O::RangeNumber) => true,
         _ => matches!(function, Function::Nested(_)),

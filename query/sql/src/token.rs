@@ -19,7 +19,7 @@ static GRAMMAR: StoaGrammar = StoaGrammar::General;
 /// How many AND, OR and NOT may follow each other at one level.
 const MAX_CONDITIONS: u32 = 4000;
 /// How many other operators may: `a + b + ...`.
-const MAX_OPERATORS: u32 = 4000;
+const MAX_OPERATORS: u32 = 400;
 /// How many SELECTs and JOINs may: `... UNION ... UNION ...`.
 const MAX_RELATIONS: u32 = 1000;
 
@@ -62,7 +62,6 @@ pub(crate) fn check_chains(tokens: &[TokenWithSpan]) -> Result<(), SqlError> {
                 level.operators = 0;
                 level.conditions += 1;
             }
-            Token::Word(w) if matches!(w.keyword, Keyword::WHERE | Keyword::HAVING | Keyword::BY) => level.operators = 0,
             other if is_operator(other) => level.operators += 1,
             Token::Word(w) if w.keyword == Keyword::SELECT => {
                 (level.operators, level.conditions) = (0, 0);

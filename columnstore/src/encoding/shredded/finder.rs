@@ -1,6 +1,6 @@
 //! Finds the values of all slots in one pass over a document. Malformed text gives `None`, never a panic.
 
-use stoa_kernels::bytes::same;
+use stoa_kernels::internal::bytes::same;
 
 use std::ops::Range;
 

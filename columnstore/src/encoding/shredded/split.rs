@@ -1,6 +1,6 @@
 //! Splits documents into templates and the values of slots. Memory is proportional to the input: absent values take one bit.
 
-use stoa_kernels::bytes::same;
+use stoa_kernels::internal::bytes::same;
 
 use std::ops::Range;
 use std::sync::Arc;

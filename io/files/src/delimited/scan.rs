@@ -1,6 +1,6 @@
 //! The scan of one record: where its fields begin and end, what is in quotes or escaped.
 
-use stoa_kernels::bytes;
+use stoa_kernels::internal::bytes;
 
 use super::records::{Field, Kind, MAX_COLUMNS, Records, Syntax};
 

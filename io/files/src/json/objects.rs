@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 
 use serde::de::IgnoredAny;
-use stoa_kernels::bytes::{self, Chunk};
+use stoa_kernels::internal::bytes::{self, Chunk};
 
 use crate::delimited::{Field, Flaw, Kind, Records, line_breaks};
 

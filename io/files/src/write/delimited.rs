@@ -4,7 +4,7 @@ use std::io::{self, Write};
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
-use stoa_kernels::bytes::{self, Chunk};
+use stoa_kernels::internal::bytes::{self, Chunk};
 
 use super::{BUFFER, Texts};
 use crate::{Format, Options};

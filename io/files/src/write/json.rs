@@ -4,7 +4,7 @@ use std::io::{self, Write};
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::{DataType, FieldRef};
-use stoa_kernels::bytes;
+use stoa_kernels::internal::bytes;
 
 use super::texts::Text;
 use super::{BUFFER, Texts};

@@ -7,7 +7,7 @@ mod compare;
 mod lambda;
 mod pattern;
 
-use stoa_plan::functions::{ConditionFunction, Function, OperatorFunction, Volatility};
+use stoa_plan::functions::{ConditionFunction, Function, Volatility};
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, UnaryOp, Value};
 
 use crate::{Argument, Result, array_of, budget, evaluate_as, overflow, refused, value_at, wide_type};
@@ -199,17 +199,6 @@ fn call(function: Function, args: &[Expr], ty: DataType, lookup: Lookup<'_>) -> 
             }
         }
         return Ok(Value::Null);
-    }
-    if let (Function::Operator(OperatorFunction::SumInOrder), [first, signs, terms @ ..]) = (function, args)
-        && let Value::Str(signs) = interpret(signs, lookup)?
-    {
-        return signs.bytes().zip(terms).try_fold(interpret(first, lookup)?, |total, (sign, term)| {
-            let op = if sign == b'-' { BinaryOp::Sub } else { BinaryOp::Add };
-            match (total, interpret(term, lookup)?) {
-                (Value::Null, _) | (_, Value::Null) => Ok(Value::Null),
-                (total, value) => arithmetic::arithmetic(op, (total, ty), (value, term.data_type()), ty),
-            }
-        });
     }
     let argument = |arg: &Expr| {
         let literal = Literal { ty: arg.data_type(), value: interpret(arg, lookup)? };

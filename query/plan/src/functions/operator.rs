@@ -129,7 +129,5 @@ family! {
             "The value of a scalar subquery that was made a join: an error where the join found several rows for one.";
         ExactAverage "exact average" (sum: Number, count: Integer) -> Gives::DOUBLE, [],
             "The DOUBLE nearest to the quotient of a BIGINT or DECIMAL sum and a count; NULL for a count of 0.";
-        SumInOrder "sum in order" (first: Number, signs: Text, term: Number) -> Gives::First, [repeats, fallible],
-            "Adds or subtracts each term from left to right. `signs` is a constant with a `+` or a `-` for each.";
     }
 }

@@ -106,7 +106,7 @@ impl Expressions<'_, '_> {
         let expr = self.budget.ascend(expr)?;
         let (size, depth) = measure(&expr);
         if depth > MAX_EXPRESSION_DEPTH {
-            return Err(expression_too_deep());
+            return Err(SqlError::new(format!("an expression is nested more than {MAX_EXPRESSION_DEPTH} levels deep")));
         }
         // Each of these becomes an operator above the others.
         if self
@@ -128,10 +128,6 @@ impl Functions<'_, '_> {
         self.budget.charge(measure(expr).0, self.columns)?;
         Ok(expr.clone())
     }
-}
-
-pub(super) fn expression_too_deep() -> SqlError {
-    SqlError::new(format!("an expression is nested more than {MAX_EXPRESSION_DEPTH} levels deep"))
 }
 
 fn plan_too_deep() -> SqlError {

@@ -31,9 +31,6 @@ fn of_clock(op: BinaryOp, left: &Expr, right: &Expr) -> Result<Option<Expr>, Sql
 
 /// `left op right` if one of them is a date, a time or an INTERVAL.
 pub(super) fn arithmetic(op: BinaryOp, left: &Expr, right: &Expr) -> Result<Option<Expr>, SqlError> {
-    if left.data_type().is_numeric() && right.data_type().is_numeric() {
-        return Ok(None);
-    }
     let is = |wanted: DataType| left.data_type() == wanted || right.data_type() == wanted;
     if is(DataType::Instant) && !is(DataType::Null) {
         return zones::arithmetic(op, left, right).map(Some);

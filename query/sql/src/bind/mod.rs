@@ -54,7 +54,6 @@ mod lineage;
 mod listing;
 mod literals;
 mod locking;
-mod long_sums;
 mod mysql;
 mod namesakes;
 mod namespace;

@@ -21,7 +21,6 @@ impl Columns {
                 otherwise.as_ref().is_none_or(|value| self.is_nullable(value)) || any(branches.iter().map(|(_, v)| v).collect())
             }
             Expr::Function { function: Function::COALESCE, args, .. } => args.iter().all(|arg| self.is_nullable(arg)),
-            Expr::Function { function: super::long_sums::SUM, .. } => any(expr.children()),
             // JSON null becomes NULL.
             Expr::Cast { input, ty, .. } if ty.is_nested() && !input.data_type().is_nested() => true,
             Expr::Function { .. } | Expr::Lambda(_) => true,

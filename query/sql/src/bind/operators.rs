@@ -37,20 +37,8 @@ impl Expressions<'_, '_> {
         {
             return Ok(time);
         }
-        if let Some(sum) = self.long_sum(whole)? {
-            return Ok(sum);
-        }
-        let operands = (self.expr(left)?, self.expr(right)?);
-        self.of_operands(operands, op, [left, right])
-    }
-
-    /// Applies an operator to bound operands.
-    pub(super) fn of_operands(
-        &mut self,
-        (mut left, mut right): (Expr, Expr),
-        op: &BinaryOperator,
-        written: [&Ast; 2],
-    ) -> Result<Expr, SqlError> {
+        let written = [left, right];
+        let (mut left, mut right) = (self.expr(left)?, self.expr(right)?);
         use BinaryOperator as O;
         if self.lifting.is_some() && matches!(op, O::Plus | O::Minus | O::Multiply) {
             (left, right) = self.lifter().lifted_operands((left, right), written, *op != O::Multiply);

@@ -1,9 +1,9 @@
-//! The plan of a query does not grow with the columns that it does not read, nor its depth with the terms of a sum.
+//! The plan of a query does not grow with the columns that it does not read.
 
 use stoa_plan::Node;
 use stoa_sql::{SqlError, Statement};
 
-use crate::catalog::{Tables, bind, error, nodes};
+use crate::catalog::{Tables, nodes};
 
 /// The ordinals of each scan, over a table with the columns `col0` to `col999`.
 fn scanned(sql: &str) -> Result<Vec<Vec<u32>>, SqlError> {
@@ -23,12 +23,4 @@ fn scans_have_the_named_columns_and_the_keys() {
     assert_eq!(scanned("SELECT col8 FROM w GROUP BY col5").unwrap(), [[0, 5, 8]]);
     assert_eq!(scanned("SELECT * FROM w").unwrap()[0].len(), 1001);
     assert!(scanned("SELECT prize FROM w").unwrap_err().message.contains("did you mean 'price'?"));
-}
-
-#[test]
-fn chains_of_operators_have_limits() {
-    bind(&format!("SELECT e{} FROM t", " + 2 * e".repeat(2000))).unwrap();
-    assert!(error(&format!("SELECT e{} FROM t", " + e".repeat(4001))).contains("more than 4000 operators in a row"));
-    assert!(error(&format!("SELECT e{} FROM t", " * e".repeat(500))).contains("more than 400 levels"));
-    assert!(error(&format!("SELECT f{} FROM t", " + a".repeat(3000))).contains("more than 400 levels"));
 }

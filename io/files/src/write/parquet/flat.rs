@@ -16,9 +16,11 @@ use parquet::errors::Result;
 use parquet::file::properties::{DEFAULT_DATA_PAGE_ROW_COUNT_LIMIT, DEFAULT_DICTIONARY_PAGE_SIZE_LIMIT, DEFAULT_PAGE_SIZE};
 use parquet::schema::types::ColumnDescPtr;
 use stoa_kernels::bitpack::width_of;
-use stoa_kernels::bytes::same;
-use stoa_kernels::views::{INLINE, bytes_of};
-use stoa_kernels::{elementwise, hybrid};
+use stoa_kernels::elementwise;
+use stoa_kernels::internal::bytes::same;
+use stoa_kernels::internal::hybrid;
+use stoa_kernels::internal::views::bytes_of;
+use stoa_kernels::views::INLINE;
 
 use super::chunk::{Chunk, Compressor};
 use super::statistics::{PageStatistics, Physical};

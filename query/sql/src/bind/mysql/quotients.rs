@@ -141,11 +141,9 @@ impl Columns {
             Expr::Case { branches, otherwise, .. } => {
                 most(&mut branches.iter().map(|(_, result)| result).chain(otherwise.as_deref()))?
             }
-            Expr::Function {
-                function: Function::Condition(_) | Function::Number(NumberFunction::Abs) | crate::bind::long_sums::SUM,
-                args,
-                ..
-            } => most(&mut args.iter())?,
+            Expr::Function { function: Function::Condition(_) | Function::Number(NumberFunction::Abs), args, .. } => {
+                most(&mut args.iter())?
+            }
             _ => return None,
         };
         (shown < scale).then_some(shown)
