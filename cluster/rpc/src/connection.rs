@@ -307,7 +307,9 @@ pub(crate) async fn connect<C: capnp::capability::FromClientHook>(
     let mut network = twoparty::VatNetwork::new(reader.compat(), writer.compat_write(), Side::Client, reader_options());
     network.set_window_size(WINDOW);
     let mut system = RpcSystem::new(Box::new(network), None);
-    let client = system.bootstrap(Side::Server);
+    let client: capnp::capability::Client = system.bootstrap(Side::Server);
+    // The library panics if it reads from a closed connection whose state no object refers to.
+    let reference = client.hook.add_ref();
     let disconnect = system.get_disconnector();
     tokio::task::spawn_local(async move {
         tokio::select! {
@@ -318,8 +320,9 @@ pub(crate) async fn connect<C: capnp::capability::FromClientHook>(
             }
         }
         link.end();
+        drop(reference);
     });
-    Ok(client)
+    Ok(C::new(client.hook))
 }
 
 /// Has the system probe the other machine, so that a connection to one that vanished ends. A process that hangs is not detected: its system
