@@ -200,6 +200,9 @@ impl Unnester<'_> {
         let (mut right, b) = self.push(right, outside, &on_side(&beside, &theirs))?;
         if full {
             (left, right) = (present(left, &a), present(right, &b));
+        } else if null_equals_null {
+            // The stand-ins become keys of this join, where a NULL would match although its equality does not hold.
+            right = present(right, &b);
         }
         let mut conditions: Vec<Expr> = parts.into_iter().map(|part| with(part, &a.map())).collect();
         let mut on: Vec<(Expr, Expr)> = on.into_iter().map(|(l, r)| (with(l, &a.map()), with(r, &b.map()))).collect();
