@@ -27,9 +27,23 @@ fn columns_are_found_however_they_are_read() {
         "SELECT count(*) FROM w NATURAL JOIN (SELECT 601 AS c600) y",
         "SELECT b FROM w x (a, b)",
         "SELECT length(CAST(to_json(w) AS TEXT)) FROM w",
+        "SELECT length(CAST(w.to_json() AS TEXT)) FROM w",
+        "SELECT c400.abs(), w.c401.abs() FROM w",
+        "SELECT (SELECT max(c400.abs()) FROM w) FROM (SELECT -1 AS c400) x",
         "SELECT max(COLUMNS('^c99.$')) FROM w",
         "SELECT * EXCLUDE (c5) FROM w",
     ] {
         assert_eq!(pair.rows(sql).expect(sql), pair.rows(&format!("{whole}{sql}")).unwrap(), "{sql}");
     }
+}
+
+#[test]
+fn a_weighted_sum_of_many_columns_equals_its_partial_sums() {
+    let pair = table();
+    let terms: Vec<String> = (0..350).map(|k| format!("{} {k}.25 * c{k}", ["+", "-", "+"][k % 3])).collect();
+    let in_steps = terms.chunks(100).fold("SELECT *, id AS s FROM w".to_owned(), |below, terms| {
+        format!("SELECT * REPLACE (s {} AS s) FROM ({below}) x", terms.join(" "))
+    });
+    let sums = pair.rows(&format!("SELECT id, id {} AS s FROM w", terms.join(" "))).unwrap();
+    assert_eq!(sums, pair.rows(&format!("SELECT id, s FROM ({in_steps}) x")).unwrap());
 }

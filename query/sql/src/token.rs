@@ -18,8 +18,8 @@ static GRAMMAR: StoaGrammar = StoaGrammar::General;
 
 /// How many AND, OR and NOT may follow each other at one level.
 const MAX_CONDITIONS: u32 = 4000;
-/// How many other operators may: `a + b + ...`.
-const MAX_OPERATORS: u32 = 400;
+/// How many other operators may: `a * b + c * d + ...`. The binder limits the depth of their tree.
+const MAX_OPERATORS: u32 = 4000;
 /// How many SELECTs and JOINs may: `... UNION ... UNION ...`.
 const MAX_RELATIONS: u32 = 1000;
 

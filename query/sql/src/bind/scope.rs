@@ -380,10 +380,12 @@ impl Scopes {
         let name = parts.last().map(|name| name.value.as_str()).unwrap_or_default();
         let is_shown = |column: &&Visible| !stoa_plan::names::has_reserved_character(&column.name);
         let columns = || self.stack.iter().rev().flat_map(|scope| &scope.columns).filter(is_shown);
+        // The reader of a stored view may have no privilege on its tables.
         let omitted = || {
             self.wide_tables
-                .values()
-                .flat_map(|table| table.names())
+                .iter()
+                .filter(|((search_path, ..), _)| *search_path != crate::search_path::SearchPath::StoredView)
+                .flat_map(|(_, table)| table.names())
                 .filter(|name| !stoa_plan::names::has_reserved_character(name))
         };
         let near = match parts {

@@ -125,7 +125,13 @@ impl Visitor for Mentions {
                 self.values.insert(name.value.to_lowercase());
             }
             Ast::CompoundIdentifier(parts) => self.names.extend(parts.iter().map(|part| part.value.to_lowercase())),
-            Ast::Function(call) => return stop_if(reads_all(call)),
+            Ast::Function(call) => {
+                // The qualifier of `x.upper()` is its first argument.
+                let receiver = call.name.0.iter().rev().skip(1).filter_map(|part| part.as_ident());
+                let known = if call.name.0.len() == 2 { &mut self.values } else { &mut self.names };
+                known.extend(receiver.map(|part| part.value.to_lowercase()));
+                return stop_if(reads_all(call));
+            }
             other => return stop_if(matches!(other, Ast::Wildcard(_) | Ast::QualifiedWildcard(..) | Ast::MatchAgainst { .. })),
         }
         ControlFlow::Continue(())
