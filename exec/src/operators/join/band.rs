@@ -144,8 +144,12 @@ impl Band {
         };
         let band = Band::sorted(&starts, rows, |row| value_or_least(&values, row, false), cancel)?;
         let complete = values.valid.is_none() && ends.is_none();
-        let ends =
-            ends.map(|ends| Ends::new(&starts, rows.iter().map(|row| value_or_least(&ends, *row, by.is_end_below)).collect()));
+        // A row without a value matches nothing, but is in every span that has no lower limit. Its end excludes it.
+        let end_of = |ends: &Integers<'_>, row: u32| match &values.valid {
+            Some(valid) if valid.is_null(row as usize) => i64::MIN,
+            _ => value_or_least(ends, row, by.is_end_below),
+        };
+        let ends = ends.map(|ends| Ends::new(&starts, rows.iter().map(|row| end_of(&ends, *row)).collect()));
         Ok(Some(Band { ends, complete, ..band }))
     }
 
