@@ -23,7 +23,7 @@ use stoa_kernels::internal::views::bytes_of;
 use stoa_kernels::views::INLINE;
 
 use super::chunk::{Chunk, Compressor};
-use super::statistics::{PageStatistics, Physical};
+use super::statistics::{PageStatistics, Physical, integer};
 
 /// The limits are checked after this many rows.
 const STEP: usize = 1024;
@@ -43,30 +43,32 @@ pub(super) struct FlatColumn {
 /// Distinct values in the order of their first rows.
 #[derive(Default)]
 struct Dictionary {
-    /// The contents of the dictionary page, and where each entry ends.
+    /// The contents of the dictionary page, and where each string ends.
     plain: Vec<u8>,
     ends: Vec<usize>,
     hasher: DefaultHashBuilder,
-    numbers: HashTable<(i64, u32)>,
+    /// Only codes, since each column of each open file has a table. The values are in `plain`.
+    numbers: HashTable<u32>,
     /// The hash of each string, and its view without the place of a long one.
     strings: HashTable<(u128, u64, u32)>,
     is_full: bool,
 }
 
 impl Dictionary {
+    fn entries(&self) -> usize {
+        self.numbers.len() + self.strings.len()
+    }
+
     fn entry(&self, code: usize, physical: Physical) -> &[u8] {
+        if let Some(width) = physical.width() {
+            return &self.plain[code * width..][..width];
+        }
         let start = code.checked_sub(1).map_or(0, |previous| self.ends[previous]);
-        &self.plain[start + physical.width().map_or(4, |_| 0)..self.ends[code]]
+        &self.plain[start + 4..self.ends[code]]
     }
 
     fn code_width(&self) -> usize {
-        width_of(self.ends.len().saturating_sub(1) as u64)
-    }
-
-    /// Ends the entry that was appended to `plain`, and returns its code.
-    fn end_entry(&mut self) -> u32 {
-        self.ends.push(self.plain.len());
-        self.ends.len() as u32 - 1
+        width_of(self.entries().saturating_sub(1) as u64)
     }
 
     #[inline(always)]
@@ -76,13 +78,14 @@ impl Dictionary {
             hasher.write_u64(value.cast_unsigned());
             hasher.finish()
         };
+        let value_of = |plain: &[u8], code: u32| integer(&plain[code as usize * width..][..width]);
         let own_hash = hash(&self.hasher, value);
-        if let Some((_, code)) = self.numbers.find(own_hash, |(known, _)| *known == value) {
+        if let Some(code) = self.numbers.find(own_hash, |code| value_of(&self.plain, *code) == value) {
             return *code;
         }
         append_number(value, width, &mut self.plain);
-        let code = self.end_entry();
-        self.numbers.insert_unique(own_hash, (value, code), |(known, _)| hash(&self.hasher, *known));
+        let code = self.numbers.len() as u32;
+        self.numbers.insert_unique(own_hash, code, |code| hash(&self.hasher, value_of(&self.plain, *code)));
         code
     }
 
@@ -103,7 +106,8 @@ impl Dictionary {
             return *code;
         }
         append_string(value, &mut self.plain);
-        let code = self.end_entry();
+        self.ends.push(self.plain.len());
+        let code = self.strings.len() as u32;
         self.strings.insert_unique(hash, (key, hash, code), |(_, hash, _)| *hash);
         code
     }
@@ -214,7 +218,7 @@ impl FlatColumn {
             page.extend_from_slice(&self.plain);
             self.physical.bounds_of_plain(&self.plain)
         } else {
-            let (width, mut is_used) = (self.dictionary.code_width() as u8, vec![false; self.dictionary.ends.len()]);
+            let (width, mut is_used) = (self.dictionary.code_width() as u8, vec![false; self.dictionary.entries()]);
             page.push(width);
             hybrid::encode(&self.codes, width, &mut page);
             self.codes.iter().for_each(|code| is_used[*code as usize] = true);
@@ -229,7 +233,7 @@ impl FlatColumn {
 
     fn end_dictionary(&mut self, compressor: &mut Compressor) -> Result<()> {
         let dictionary = std::mem::replace(&mut self.dictionary, Dictionary { is_full: true, ..Dictionary::default() });
-        self.chunk.add_dictionary(&dictionary.plain, dictionary.ends.len(), compressor)
+        self.chunk.add_dictionary(&dictionary.plain, dictionary.entries(), compressor)
     }
 
     /// The size of the complete pages, and of the rest before its compression.
@@ -257,4 +261,21 @@ fn rows_of_one_page(views: &[u128]) -> usize {
         bytes > DEFAULT_PAGE_SIZE
     };
     views.iter().position(is_over).map_or(views.len(), |rows| rows.max(1))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_dictionary_of_numbers_needs_few_bytes_per_entry() {
+        for width in [4, 8] {
+            let mut dictionary = Dictionary::default();
+            for code in (0..100_000u32).chain(0..100_000) {
+                assert_eq!(dictionary.number(i64::from(code) - 50_000, width), code);
+            }
+            let bytes = dictionary.numbers.allocation_size() + size_of_val(&dictionary.ends[..]);
+            assert!(bytes < 8 * dictionary.entries(), "{bytes} bytes");
+        }
+    }
 }

@@ -25,8 +25,9 @@ pub(super) enum Physical {
 /// The least and the greatest value in the plain encoding, without the length of a string.
 type Bounds = [Vec<u8>; 2];
 
+/// A plain number of 4 or 8 bytes.
 #[inline(always)]
-fn integer(value: &[u8]) -> i64 {
+pub(super) fn integer(value: &[u8]) -> i64 {
     match value.first_chunk() {
         Some(bytes) => i64::from_le_bytes(*bytes),
         None => value.first_chunk().map_or(0, |bytes| i32::from_le_bytes(*bytes).into()),
