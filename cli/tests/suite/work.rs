@@ -172,6 +172,15 @@ fn range_joins_take_any_bounds_and_two_inequalities() {
 }
 
 #[test]
+fn intervals_without_a_start_cost_no_pairs() {
+    let place = Place::new();
+    place.csv("CREATE TABLE t AS SELECT i, CASE WHEN i % 4 > 0 THEN i END AS low, i + 1 AS high FROM range(100000) r (i)");
+    // The rows with a NULL would make over a billion pairs.
+    let query = "SELECT count(*) AS n FROM t a FULL JOIN t b ON a.i >= b.low AND a.i < b.high";
+    assert_eq!(place.csv(&format!("SET statement_timeout = '20s'; {query}")), "n\n125000\n");
+}
+
+#[test]
 fn recursions_build_their_invariant_inputs_once() {
     let place = Place::new();
     place.csv("CREATE TABLE t AS SELECT i AS id, i + 10 AS parent, i % 7 AS x FROM range(3000) r (i)");
@@ -256,6 +265,26 @@ fn aggregations_do_not_make_the_pairs_of_joins() {
             assert!(pairs < 200_000, "{query}: {pairs} of 10 million pairs");
         }
     }
+}
+
+#[test]
+fn many_facts_of_a_key_are_joined_to_their_dimension_once() {
+    let place = Place::new();
+    place.csv(
+        "CREATE TABLE facts AS SELECT i, nullif(i % 110, 5) AS k FROM range(110000) s (i);
+         CREATE TABLE kinds AS SELECT i AS k, i % 3 AS kind FROM range(100) s (i)",
+    );
+    for query in [
+        "SELECT kind, count(*) AS n, avg(i) AS a FROM facts JOIN kinds USING (k) GROUP BY kind ORDER BY kind",
+        "SELECT kind, sum(i) AS s FROM facts LEFT JOIN kinds USING (k) GROUP BY kind ORDER BY kind",
+        "SELECT count(DISTINCT kind) AS n FROM facts JOIN kinds USING (k)",
+        "SELECT k FROM kinds WHERE k IN (SELECT kind FROM facts JOIN kinds USING (k)) ORDER BY k",
+    ] {
+        assert!(rows_of(&place, " join on ", query) < 1000, "{query}");
+        let plain = place.csv(&format!("SET disabled_optimizers = 'eager_aggregation, join_elimination'; {query}"));
+        assert_eq!(place.csv(query), plain, "{query}");
+    }
+    assert!(rows_of(&place, "Scan facts", "SELECT DISTINCT kind FROM facts JOIN kinds USING (k) LIMIT 2") < 100_000);
 }
 
 #[test]

@@ -106,6 +106,8 @@ cost_model! {
     min_eager_reduction: Ratio = 2.0, forced 0.0;
     /// Rows per group that justify aggregating the nullable side of an outer join.
     min_eager_outer_reduction: Ratio = 3.0, forced 0.0;
+    /// Rows per group that justify an aggregation below a join that does not expand.
+    min_eager_fact_reduction: Ratio = 64.0, forced 0.0;
     /// Joined rows that must be saved per aggregated row.
     min_eager_saving: Ratio = 2.5, forced 0.0;
     /// Output rows per input row of an expanding join.

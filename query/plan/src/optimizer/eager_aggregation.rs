@@ -4,6 +4,7 @@
 //!   are split again, down a chain of such joins.
 //! - On the large side of `dimension LEFT JOIN facts`, which would move as a whole since the other side cannot be broadcast.
 //! - Below the join that brings the strings which are grouped by: each of these is looked at once a key.
+//! - On facts with many rows for each key of a dimension, whose columns are then fetched and grouped once per key.
 
 pub(super) mod calls;
 mod side;
@@ -111,7 +112,13 @@ impl Rule<'_> {
                 let strings = keys.filter(|key| matches!(key, Expr::Column(_, DataType::Utf8)) && key.reads_only(&fields));
                 saves_strings(costs, rows, pairs, &self.estimator.plan(other), strings)
             };
-            let pays = pays && (saves_pairs || rows > costs.min_rewrite_input && saves_moves || side.saves_strings);
+            let saves_lookups = rows > costs.min_rewrite_input
+                && pairs * 2.0 >= rows
+                && a_group >= costs.min_eager_fact_reduction * leaves
+                && groups <= costs.max_cached_table
+                && groups_facts_by_dimension(above, join, side);
+            let pays =
+                pays && (saves_pairs || rows > costs.min_rewrite_input && saves_moves || side.saves_strings || saves_lookups);
             pairs /= if pays { a_group } else { 1.0 };
             pays
         });
@@ -138,6 +145,16 @@ impl Rule<'_> {
         let own = if let Node::Join(_) = plan.node { self.estimator.plan(plan).rows } else { 0.0 };
         own + plan.inputs().into_iter().map(|input| self.pairs(input)).sum::<f64>()
     }
+}
+
+/// Whether the probe side has cheap keys, and the aggregation above groups by columns of the build side. A DISTINCT is left alone,
+/// because a LIMIT can end it early.
+fn groups_facts_by_dimension(above: &Aggregate, join: &Join, facts: &GroupedSide) -> bool {
+    let fields = join.side(facts.side).fields();
+    facts.side != join.build
+        && !above.calls.is_empty()
+        && facts.keys.iter().all(|(field, _)| field.ty.is_integer() || field.ty == DataType::Date)
+        && above.keys.iter().any(|(_, key)| !key.reads_only(&fields))
 }
 
 /// Whether all rows of a side with equal join keys are on one leaf, where the groups of those keys meet in any case.

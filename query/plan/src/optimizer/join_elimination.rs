@@ -16,13 +16,16 @@ use crate::{Aggregate, AggregateCall, AggregateFunction as F, ColumnId, Expr, Jo
 struct Reads {
     duplicates: bool,
     order: bool,
+    /// Whether they may stop after the first rows.
+    may_stop: bool,
 }
 
-const ALL: Reads = Reads { duplicates: true, order: true };
+const ALL: Reads = Reads { duplicates: true, order: true, may_stop: true };
 
 /// Runs the rule on all plans of the query.
 pub fn run(query: &mut Query, estimator: &Estimator<'_>) {
-    rewrite(&mut query.root, query.output.iter().map(|field| field.id).collect(), ALL, estimator);
+    let whole = Reads { may_stop: false, ..ALL };
+    rewrite(&mut query.root, query.output.iter().map(|field| field.id).collect(), whole, estimator);
     for subplan in &mut query.subplans {
         let columns = subplan.plan.fields().iter().map(|field| field.id).collect();
         rewrite(&mut subplan.plan, columns, ALL, estimator);
@@ -58,14 +61,15 @@ fn rewrite(plan: &mut Plan, mut columns: HashSet<ColumnId>, reads: Reads, estima
 fn of_input(plan: &Plan, at: usize, reads: Reads) -> Reads {
     match &plan.node {
         Node::Join(join) if join.kind.searched() == Some([Side::Left, Side::Right][at]) => {
-            Reads { duplicates: false, order: false }
+            Reads { duplicates: false, order: false, may_stop: join.on.is_empty() }
         }
         Node::Join(_) | Node::Filter { .. } | Node::Project { .. } | Node::Union { .. } => reads,
-        Node::Sort { input, .. } if matches!(input.node, Node::Aggregate(_)) => Reads { order: false, ..ALL },
+        Node::Sort { input, .. } => Reads { duplicates: true, order: !matches!(input.node, Node::Aggregate(_)), may_stop: false },
         Node::Aggregate(aggregate) if aggregate.phase == Phase::Single => Reads {
             duplicates: !aggregate.calls.iter().all(|(_, call)| call.ignores_duplicates()),
             // Groups of sorted rows often come in their order, which queries rely on.
             order: reads.order && !aggregate.keys.is_empty() || !aggregate.calls.iter().all(|(_, call)| ignores_order(call)),
+            may_stop: reads.may_stop && aggregate.calls.is_empty(),
         },
         _ => ALL,
     }
@@ -89,21 +93,34 @@ fn simplify(plan: &mut Plan, columns: &HashSet<ColumnId>, reads: Reads, estimato
     let side = match join.kind {
         JoinKind::Left => Side::Right,
         JoinKind::Right => Side::Left,
-        // A semi join that gives its build rows needs all probe rows on one node.
-        JoinKind::Inner if !reads.duplicates => join.build,
+        JoinKind::Inner if !reads.duplicates => {
+            if let Some(side) = searched_side(join, columns, reads, estimator) {
+                join.kind = if side == Side::Right { JoinKind::LeftSemi } else { JoinKind::RightSemi };
+            }
+            return None;
+        }
         _ => return None,
     };
-    if join.side(side).fields().iter().any(|field| columns.contains(&field.id)) || has_volatile_calls(join.side(side)) {
-        return None;
+    let keys: Vec<ColumnId> = join.keys(side).filter_map(Expr::as_column).collect();
+    let is_needless = is_unread(join.side(side), columns) && (!reads.duplicates || is_grouped_by(join.side(side), &keys));
+    is_needless.then(|| join.side_mut(side.other()).take())
+}
+
+fn is_unread(side: &Plan, columns: &HashSet<ColumnId>) -> bool {
+    !side.fields().iter().any(|field| columns.contains(&field.id)) && !has_volatile_calls(side)
+}
+
+/// The side of an inner join that only repeats the rows of the other one.
+fn searched_side(join: &Join, columns: &HashSet<ColumnId>, reads: Reads, estimator: &Estimator<'_>) -> Option<Side> {
+    if is_unread(join.side(join.build), columns) {
+        return repeats_keys(join, estimator).then_some(join.build);
     }
-    if join.kind != JoinKind::Inner {
-        let keys: Vec<ColumnId> = join.keys(side).filter_map(Expr::as_column).collect();
-        return (!reads.duplicates || is_grouped_by(join.side(side), &keys)).then(|| join.side_mut(side.other()).take());
-    }
-    if repeats_keys(join, estimator) {
-        join.kind = if side == Side::Right { JoinKind::LeftSemi } else { JoinKind::RightSemi };
-    }
-    None
+    // A semi join that returns its build rows needs all probe rows on one node, and returns nothing before the last of them.
+    let (probe, costs) = (join.build.other(), estimator.costs);
+    (estimator.leaves <= 1 && !reads.may_stop && !join.on.is_empty() && is_unread(join.side(probe), columns)).then_some(())?;
+    let facts = estimator.plan(join.side(probe));
+    let keys: f64 = join.keys(probe).map(|key| facts.distinct(key)).product();
+    (facts.rows >= costs.min_rewrite_input.max(costs.min_large_group * keys)).then_some(probe)
 }
 
 /// Sums of sums and their like are the same over coarser groups: the aggregation below needs only the keys that the one above reads.
