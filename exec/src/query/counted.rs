@@ -2,7 +2,6 @@
 //!
 //! A broadcast is too expensive to find out afterwards that it was large. Its rows first stay on their leaves, and are sent from there.
 
-use std::collections::HashSet;
 use std::sync::atomic::Ordering;
 
 use stoa_plan::distribute::runs_per_partition;
@@ -15,20 +14,12 @@ use crate::query::executor::Executor;
 use crate::query::remote::{Destination, Leaves};
 use crate::query::sent::KnownRows;
 
-/// The exchanges that are build sides of joins, apart from those whose size the statistics tell.
-pub(super) fn uncertain_builds(query: &Query) -> HashSet<NodeId> {
-    let mut found = HashSet::new();
-    for plan in query.plans() {
-        plan.walk(&mut |node| {
-            if let Node::Join(join) | Node::AsofJoin(join) = &node.node
-                && let Node::Exchange { input, .. } = &join.side(join.build).node
-                && !matches!(&input.node, Node::Scan(scan) if scan.filters.is_empty())
-            {
-                found.insert(join.side(join.build).id);
-            }
-        });
-    }
-    found
+/// The exchange that is the build side of a join, unless the statistics tell its size.
+pub(super) fn uncertain_build(plan: &Plan) -> Option<NodeId> {
+    let (Node::Join(join) | Node::AsofJoin(join)) = &plan.node else { return None };
+    let build = join.side(join.build);
+    let Node::Exchange { input, .. } = &build.node else { return None };
+    (!matches!(&input.node, Node::Scan(scan) if scan.filters.is_empty())).then_some(build.id)
 }
 
 impl Leaves<'_> {
@@ -43,7 +34,7 @@ impl Leaves<'_> {
     pub(super) fn send_counted(&self, exec: &Executor<'_>, (exchange, input): (&Plan, &Plan), to: Destination) -> Result<()> {
         let kept = matches!(to, Destination::Leaves(_)).then(|| self.next.fetch_add(1, Ordering::Relaxed));
         let output = self.run_elsewhere(exec, exchange, input, kept.map_or_else(|| to.clone(), Destination::Stay))?;
-        self.fragments.run_deferred(exec.ctx)?.iter().for_each(|profile| exec.recorder.add_all(profile));
+        self.run_deferred(exec)?;
         let rows = exec.recorder.rows(input.id).map(|rows| rows as f64);
         if let Some((adaptation, rows)) = exec.progress.adaptation().zip(rows) {
             adaptation.observe(&Observed { node: input.id, rows, basis: Basis::Counted }, input.rows)?;

@@ -19,7 +19,7 @@ use crate::context::held::Rows;
 use crate::context::profile::{LocalCounts, Profile, Progress};
 use crate::operators::join::runtime_filter::FilterKeys;
 use crate::pipeline::Pipeline;
-use crate::query::counted::uncertain_builds;
+use crate::query::counted::uncertain_build;
 use crate::query::executor::{Executor, Scope};
 use crate::query::flow::streams_several;
 use crate::query::outer_filters::{FilterSource, filter_sources, publish_received};
@@ -234,7 +234,7 @@ pub(crate) struct Leaves<'a> {
     pub(super) sent: Mutex<Sent>,
     /// Run-time filters that they can make of rows that they sent each other.
     pub(super) sources: HashMap<FilterId, FilterSource>,
-    /// See [`uncertain_builds`].
+    /// See [`uncertain_build`].
     pub(super) uncertain_builds: HashSet<NodeId>,
     /// Fragments may follow one whose rows are handed on as they come.
     streams_several: bool,
@@ -252,11 +252,11 @@ pub(super) struct Gathered {
 
 impl<'a> Leaves<'a> {
     pub fn new(fragments: &'a dyn Fragments, query: &Query) -> Leaves<'a> {
-        let mut exchanges = 0;
+        let (mut exchanges, mut uncertain_builds) = (0, HashSet::new());
         let mut count = |plan: &Plan| match plan.node {
             Node::Exchange { .. } => exchanges += 1,
             Node::Recursive(_) => exchanges += 2,
-            _ => {}
+            _ => uncertain_builds.extend(uncertain_build(plan)),
         };
         query.plans().into_iter().for_each(|plan| plan.walk(&mut count));
         let next = Arc::new(AtomicU32::new(query.next_shared()));
@@ -268,7 +268,7 @@ impl<'a> Leaves<'a> {
             kept,
             sent,
             sources: filter_sources(query),
-            uncertain_builds: uncertain_builds(query),
+            uncertain_builds,
             streams_several: streams_several(&query.root),
             ahead,
             exchanges,
@@ -288,9 +288,15 @@ impl<'a> Leaves<'a> {
     pub fn stream(&self, exec: &Executor<'_>, fragment: &Fragment, read: &mut ReadLeaves<'_>) -> Result<()> {
         // Deferred fragments would be given up together with this one, and later ones may read their rows.
         if self.streams_several {
-            self.fragments.run_deferred(exec.ctx)?.iter().for_each(|profile| exec.recorder.add_all(profile));
+            self.run_deferred(exec)?;
         }
         exec.recorder.add_all(&self.fragments.run(fragment, exec.ctx, read)?);
+        Ok(())
+    }
+
+    /// Runs the deferred fragments to their end, and records their profiles.
+    pub(super) fn run_deferred(&self, exec: &Executor<'_>) -> Result<()> {
+        self.fragments.run_deferred(exec.ctx)?.iter().for_each(|profile| exec.recorder.add_all(profile));
         Ok(())
     }
 

@@ -1,7 +1,8 @@
 //! Plans a running query again when an input or the output of a join is far from its estimate.
 //!
 //! The count becomes a [correction](super::estimate::corrections), and the bound query is optimized and distributed with it. The new plan
-//! starts from the beginning, so it replaces the running one only if it saves more than the work that is lost.
+//! starts from the beginning, so it replaces the running one only if it saves more than the work that is lost. If the output of a join is
+//! projected to explode, a plan that is estimated to cost up to a quarter more replaces it too.
 
 use std::mem::{Discriminant, discriminant};
 use std::sync::Arc;
