@@ -152,23 +152,21 @@ class Hyper(Engine):
     module = "tableauhyperapi"
 
     def load(self):
-        import tableauhyperapi as hyper
+        import hyper_peer
         path = self.fresh("hyper.hyper")
-        self.process = hyper.HyperProcess(hyper.Telemetry.DO_NOT_SEND_USAGE_DATA_TO_TABLEAU, parameters={"log_config": ""})
-        self.connection = hyper.Connection(self.process.endpoint, str(path), hyper.CreateMode.CREATE_AND_REPLACE)
+        self.server = hyper_peer.Hyper(path)
         start = time.perf_counter()
         for table in TABLES:
-            self.connection.execute_command(f"CREATE TABLE {table} AS (SELECT * FROM external('{self.file(table)}'))")
+            self.server.load(table, self.file(table))
         seconds = time.perf_counter() - start
         self.size = path.stat().st_size
         return seconds
 
     def query(self, text):
-        self.connection.execute_list_query(text)
+        self.server.connection.execute_list_query(text)
 
     def close(self):
-        self.connection.close()
-        self.process.close()
+        self.server.close()
 
 
 class ChDB(Engine):

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Measures Stoa against DuckDB in one run, and regenerates the tables and the chart of docs/development/benchmarks.md.
 
-That page describes the method. The exit code is 1 if a query fails or its results differ. pip install duckdb pyarrow tpchgen-cli
+That page describes the method. The exit code is 1 if a query fails or its results differ.
+pip install duckdb pyarrow tpchgen-cli, and tableauhyperapi for --hyper
 """
 
 import argparse
@@ -10,6 +11,7 @@ import contextlib
 import dataclasses
 import datetime
 import hashlib
+import importlib.metadata
 import json
 import os
 import pathlib
@@ -128,6 +130,14 @@ class Dataset(contextlib.ExitStack):
                 engine.load(table, file)
         return engine.query
 
+    def open_hyper(self) -> Callable[[str, int], float]:
+        from hyper_peer import Hyper
+        engine = Hyper(shapes.fresh(self.folder / "hyper"))
+        self.callback(engine.close)
+        for table, file in self.tables.items():
+            engine.load(table, file)
+        return engine.best_time
+
 
 def output(*command: str | pathlib.Path) -> str:
     return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
@@ -187,9 +197,13 @@ def run_suite(name: str, modes: list[str], args: argparse.Namespace, report: Rep
     with Dataset("tpch" if name in TPCH_QUERY_FILES else name, tables, args) as dataset:
         engines = {mode: dataset.open_stoa(mode) for mode in modes}
         engines |= {baseline: dataset.open_duckdb(baseline) for baseline in sorted({each for mode in modes for each in BASELINES[mode]})}
+        time_hyper = dataset.open_hyper() if args.hyper and "" in modes else None
         print(f"{name}: loaded after {time.perf_counter() - began:.0f} s", file=sys.stderr)
         for query, text in queries.items():
-            report.timings += measure(name, query, text, engines, args.runs)
+            timings = measure(name, query, text, engines, args.runs)
+            if time_hyper:
+                timings[0].hyper = time_hyper(text, args.runs)
+            report.timings += timings
         if "" in modes and name == dataset.name:
             seconds, sizes = dataset.load_seconds, dataset.sizes
             rows = sum(pyarrow.parquet.read_metadata(file).num_rows for file in tables.values())
@@ -208,7 +222,8 @@ def setup(args: argparse.Namespace) -> dict[str, str]:
         "Machine": f"{cpu}, {os.cpu_count()} logical CPUs, {memory:.0f} GiB, {platform.system()} {platform.machine()}",
         "Stoa": f"{output(args.stoa, '--version').split()[-1]}, {build}",
         "DuckDB": duckdb.__version__,
-        "Options": f"`--suites {args.suites} --scale {args.scale:g} --runs {args.runs} --threads {args.threads}`",
+        **({"Hyper": importlib.metadata.version("tableauhyperapi")} if args.hyper else {}),
+        "Options": f"`--suites {args.suites} --scale {args.scale:g} --runs {args.runs} --threads {args.threads}{' --hyper' * args.hyper}`",
     }
 
 
@@ -224,6 +239,7 @@ def arguments() -> tuple[argparse.Namespace, dict[str, list[str]]]:
     parser.add_argument("--scale", type=float, default=1, help="scale factor of all suites (default: 1)")
     parser.add_argument("--runs", type=int, default=2, help="timed runs per query (default: 2)")
     parser.add_argument("--threads", type=int, default=os.cpu_count(), help="threads per engine (default: all CPUs)")
+    parser.add_argument("--hyper", action="store_true", help="also time Hyper, which uses all CPUs")
     parser.add_argument("--reload", action="store_true", help="load the databases again, to measure load times")
     parser.add_argument("--generate-only", action="store_true", help="generate the Parquet files and exit")
     parser.add_argument("--render-only", action="store_true", help="write the page and the chart from the last run's report.json")

@@ -26,6 +26,8 @@ class Timing:
     duckdb: float = 0
     problem: str = ""
     size_only: bool = False
+    hyper: float = 0
+    """0 if Hyper did not run the query."""
 
     @property
     def title(self) -> str:
@@ -89,6 +91,18 @@ def summary(report: Report) -> str:
     return table(["Suite", "Stoa (s)", "DuckDB (s)", "Ratio of totals", "Geometric mean of ratios", "Queries where Stoa is slower"], rows)
 
 
+def against_hyper(report: Report) -> list[str]:
+    """Totals of the queries that Hyper ran."""
+    rows = []
+    for title, timings in report.by_suite().items():
+        if ran := [timing for timing in timings if timing.hyper]:
+            (stoa, duckdb), hyper = totals(ran), sum(timing.hyper for timing in ran)
+            figures = [stoa, duckdb, hyper, stoa / min(duckdb, hyper)]
+            rows.append([title, f"{len(ran)} of {len(timings)}", *(f"{figure:.2f}" for figure in figures)])
+    header = ["Suite", "Queries that Hyper runs", "Stoa (s)", "DuckDB (s)", "Hyper (s)", "Ratio to the faster"]
+    return ["### Hyper", table(header, rows)] if rows else []
+
+
 def checks(report: Report) -> str:
     valid = [timing for timing in report.timings if not timing.problem]
     size_only = sum(timing.size_only for timing in valid)
@@ -150,6 +164,7 @@ def write(report: Report, page: str, docs: pathlib.Path) -> None:
         "A ratio is Stoa's time divided by DuckDB's: below 1, Stoa is faster.",
         summary(report),
         checks(report),
+        *against_hyper(report),
         "### Where Stoa is slower",
         losses(report),
         *(["### Load time and size on disk", loading(report)] if report.loads else []),
