@@ -42,15 +42,9 @@ pub(crate) fn finish(call: &CallPlan, slots: &[&Slot], groups: usize, cancel: &C
         }
         (_, [Slot::Ints(ints), counts]) => {
             let nulls = without_values(counts);
-            let value = |group: usize| nulls.as_ref().is_none_or(|nulls| nulls.is_valid(group)).then(|| ints.result(group));
-            if let Some((low, high)) = bounds::of_type(ty).filter(|_| bounds::scale(call.arg_types[0]) == bounds::scale(ty)) {
-                let values: Vec<i128> = (0..groups).map(|group| value(group).unwrap_or(0)).collect();
-                if values.iter().all(|value| (low..=high).contains(value)) {
-                    return from_i128(values, nulls, ty);
-                }
-            }
-            let values: Vec<Option<i128>> = (0..groups).map(value).collect();
-            integers(values, call.arg_types[0], ty, call.function)
+            let value =
+                |group: usize| if nulls.as_ref().is_none_or(|nulls| nulls.is_valid(group)) { ints.result(group) } else { 0 };
+            rescaled((0..groups).map(value).collect(), nulls, call.arg_types[0], ty, call.function)
         }
         (_, [Slot::Floats(floats), counts]) => {
             let nulls = without_values(counts);
@@ -101,25 +95,34 @@ pub(crate) fn as_type(array: ArrayRef, ty: DataType) -> Result<ArrayRef> {
     if *array.data_type() == target { Ok(array) } else { Ok(cast(&array, &target)?) }
 }
 
-/// Integers of one type as another: rescaled, checked.
+/// As [`rescaled`].
 pub(crate) fn integers(values: Vec<Option<i128>>, from: DataType, ty: DataType, function: F) -> Result<ArrayRef> {
     let nulls = values.iter().any(Option::is_none).then(|| NullBuffer::from_iter(values.iter().map(Option::is_some)));
-    let values = values.into_iter().map(Option::unwrap_or_default);
+    rescaled(values.into_iter().map(Option::unwrap_or_default).collect(), nulls, from, ty, function)
+}
+
+/// Integers of one type as another, with a check for overflow. NULLs must be zero.
+pub(crate) fn rescaled(
+    mut values: Vec<i128>,
+    nulls: Option<NullBuffer>,
+    from: DataType,
+    ty: DataType,
+    function: F,
+) -> Result<ArrayRef> {
     let scale = bounds::scale(from);
     if matches!(ty, DataType::Float64 | DataType::Float32) {
-        let floats: ArrayRef = Arc::new(Float64Array::new(values.map(|v| decimal_to_f64(v, scale)).collect(), nulls));
-        return as_type(floats, ty);
+        return as_type(Arc::new(Float64Array::new(values.iter().map(|v| decimal_to_f64(*v, scale)).collect(), nulls)), ty);
     }
-    let limits = bounds::of_type(ty).ok_or_else(mismatch)?;
-    let shift = bounds::scale(ty) - scale;
-    let factor = bounds::power_of_ten(shift.max(0).unsigned_abs()).ok_or_else(mismatch)?;
-    if shift < 0 {
-        return Err(mismatch());
+    let (low, high) = bounds::of_type(ty).ok_or_else(mismatch)?;
+    let factor = u32::try_from(bounds::scale(ty) - scale).ok().and_then(bounds::power_of_ten).ok_or_else(mismatch)?;
+    let fitting = low / factor..=high / factor;
+    if !values.iter().all(|value| fitting.contains(value)) {
+        return Err(Error::overflow(format!("overflow in {}", format!("{function:?}").to_uppercase())));
     }
-    let fit = |v: i128| v.checked_mul(factor).filter(|v| *v >= limits.0 && *v <= limits.1);
-    let checked: Option<Vec<i128>> = values.map(fit).collect();
-    let checked = checked.ok_or_else(|| Error::overflow(format!("overflow in {}", format!("{function:?}").to_uppercase())))?;
-    from_i128(checked, nulls, ty)
+    if factor > 1 {
+        values.iter_mut().for_each(|value| *value *= factor);
+    }
+    from_i128(values, nulls, ty)
 }
 
 fn average(call: &CallPlan, sums: &Slot, counts: &[i64]) -> Result<ArrayRef> {

@@ -73,7 +73,7 @@ use calls::{Builder, Calls};
 pub(crate) use calls::{constant_argument, for_function};
 pub(crate) use direct::{DirectGroups, DirectSink};
 use distinct::DistinctList;
-pub(crate) use finish::{as_type, integers, statistic};
+pub(crate) use finish::{as_type, integers, rescaled, statistic};
 pub(crate) use fused::{FusedPlan, FusedSink, FusedState};
 pub(crate) use groups::{Choice, Groups};
 pub(crate) use keys::{KeyFormat, KeyRows};

@@ -1,8 +1,11 @@
 //! Aggregate functions over frames.
 
+use std::ops::Range;
+
 use arrow::array::{Array, ArrayRef, AsArray, Float64Array, UInt32Builder};
 use arrow::buffer::NullBuffer;
-use arrow::datatypes::{Float64Type, IntervalMonthDayNanoType};
+use arrow::datatypes::{ArrowNativeType, Float64Type, IntervalMonthDayNanoType};
+use stoa_functions::masks::{or_else, passing};
 use stoa_plan::types::decimal_average;
 use stoa_plan::{AggregateFunction as F, DataType, WindowFunction};
 
@@ -13,7 +16,7 @@ use super::sliding::{self, Combine};
 use super::{Call, Sorted, column as boxed, lists, whole};
 use crate::batch::columns::gather;
 use crate::expression::{Evaluated, Ints, bounds, from_i64};
-use crate::operators::aggregate::{Moments, Powers, as_type, integers, statistic};
+use crate::operators::aggregate::{Moments, Powers, as_type, rescaled, statistic};
 use crate::{Batch, Error, Result};
 
 /// The rows that an aggregate takes, and how many of them are in each frame.
@@ -82,10 +85,13 @@ impl Taken {
     fn new(call: &Call, sorted: &Sorted<'_>, frames: &Frames) -> Result<Taken> {
         let valid = taken_rows(call, &sorted.rows)?;
         let candidates = Candidates::new(valid.as_ref(), sorted.rows.rows);
-        let count = |row| frames.pieces(row).parts().map(|part| candidates.places(&part).len()).iter().sum::<usize>();
+        let count = |rows: &Range<usize>| candidates.places(rows).len() as i64;
         let counts = match (&valid, &frames.excluded) {
             (None, None) => frames.starts.iter().zip(&frames.ends).map(|(start, end)| i64::from(end - start)).collect(),
-            _ => (0..sorted.rows.rows).map(|row| count(row) as i64).collect(),
+            (_, None) => {
+                frames.starts.iter().zip(&frames.ends).map(|(start, end)| count(&(*start as usize..*end as usize))).collect()
+            }
+            _ => (0..sorted.rows.rows).map(|row| frames.pieces(row).parts().iter().map(count).sum()).collect(),
         };
         Ok(Taken { valid, counts })
     }
@@ -102,8 +108,7 @@ impl Taken {
 
     /// No value where nothing was taken.
     fn nulls(&self) -> Option<NullBuffer> {
-        let some = self.counts.contains(&0);
-        some.then(|| NullBuffer::from_iter(self.counts.iter().map(|count| *count > 0)))
+        self.counts.contains(&0).then(|| NullBuffer::new(passing(&self.counts, |count| count > 0)))
     }
 }
 
@@ -120,15 +125,16 @@ fn combined<C: Combine>(call: &Call, sorted: &Sorted<'_>, frames: &Frames, taken
     Ok(results)
 }
 
-/// The same of sums, which are the most frequent: they are compiled for themselves, without a call for each row.
-fn sums<T: Copy>(
+/// The same of sums and extremes, which are the most frequent: they are compiled for themselves, without a call for each row.
+fn folded<T: ArrowNativeType>(
     call: &Call,
     (sorted, frames): (&Sorted<'_>, &Frames),
     taken: &Taken,
-    (values, zero): (&[T], T),
-    add: impl Fn(T, T) -> T,
+    (values, empty): (&[T], T),
+    combine: impl Fn(T, T) -> T,
 ) -> Result<Vec<T>> {
-    combined(call, sorted, frames, taken, &Fold { values: taken.values(values, zero, |value| value), empty: zero, combine: add })
+    let values = or_else(values, taken.valid.as_ref(), empty).into_owned();
+    combined(call, sorted, frames, taken, &Fold { values, empty, combine })
 }
 
 /// Values that a function combines.
@@ -167,14 +173,12 @@ fn ints(call: &Call, function: F, sorted: &Sorted<'_>, frames: &Frames, taken: &
     let total = if adds { most.saturating_mul(rows.max(1)) } else { most };
     if total <= i64::MAX as u128 {
         let ints = Ints::<i64>::of(&values)?;
-        let of = |empty, combine: fn(i64, i64) -> i64| {
-            let values = taken.values(ints.slice().unwrap_or_default(), empty, |value| value);
-            combined(call, sorted, frames, taken, &Fold { values, empty, combine })
-        };
+        let (values, over) = (ints.slice().unwrap_or_default(), (sorted, frames));
+        let of = |empty, combine: fn(i64, i64) -> i64| folded(call, over, taken, (values, empty), combine);
         let results = match function {
-            F::Sum | F::Avg => sums(call, (sorted, frames), taken, (ints.slice().unwrap_or_default(), 0), |a, b| a + b),
-            F::Min | F::BoolAnd => of(i64::MAX, i64::min),
-            F::Max | F::BoolOr => of(i64::MIN, i64::max),
+            F::Sum | F::Avg => folded(call, over, taken, (values, 0), |a, b| a + b),
+            F::Min | F::BoolAnd => folded(call, over, taken, (values, i64::MAX), i64::min),
+            F::Max | F::BoolOr => folded(call, over, taken, (values, i64::MIN), i64::max),
             F::BitAnd => of(-1, |a, b| a & b),
             F::BitOr => of(0, |a, b| a | b),
             _ => of(0, |a, b| a ^ b),
@@ -199,17 +203,15 @@ fn ints(call: &Call, function: F, sorted: &Sorted<'_>, frames: &Frames, taken: &
             0
         })
     };
-    let of = |empty, combine: &dyn Fn(i128, i128) -> i128| {
-        let values = taken.values(ints.slice().unwrap_or_default(), empty, |value| value);
-        combined(call, sorted, frames, taken, &Fold { values, empty, combine })
-    };
+    let (values, over) = (ints.slice().unwrap_or_default(), (sorted, frames));
+    let of = |empty, combine: fn(i128, i128) -> i128| folded(call, over, taken, (values, empty), combine);
     let results = match function {
-        F::Sum | F::Avg => of(0, &add),
-        F::Min | F::BoolAnd => of(i128::MAX, &i128::min),
-        F::Max | F::BoolOr => of(i128::MIN, &i128::max),
-        F::BitAnd => of(-1, &|a, b| a & b),
-        F::BitOr => of(0, &|a, b| a | b),
-        _ => of(0, &|a, b| a ^ b),
+        F::Sum | F::Avg => folded(call, over, taken, (values, 0), add),
+        F::Min | F::BoolAnd => folded(call, over, taken, (values, i128::MAX), i128::min),
+        F::Max | F::BoolOr => folded(call, over, taken, (values, i128::MIN), i128::max),
+        F::BitAnd => of(-1, |a, b| a & b),
+        F::BitOr => of(0, |a, b| a | b),
+        _ => of(0, |a, b| a ^ b),
     }?;
     if overflow.get() {
         return Err(Error::overflow(format!("overflow in {}", function.name().to_uppercase())));
@@ -222,8 +224,8 @@ fn finish<T: Copy + Into<i128>>(call: &Call, function: F, results: &[T], taken: 
     let ty = call.arg_type()?;
     let values = results.iter().map(|value| -> i128 { (*value).into() }).zip(&taken.counts);
     if function != F::Avg {
-        let values = values.map(|(value, count)| (*count > 0).then_some(value)).collect();
-        return integers(values, ty, call.ty, function);
+        let values = values.map(|(value, count)| if *count > 0 { value } else { 0 }).collect();
+        return rescaled(values, taken.nulls(), ty, call.ty, function);
     }
     let scale = bounds::scale(ty);
     let shares = values.map(|(sum, count)| decimal_average(sum, scale, *count));
@@ -233,15 +235,12 @@ fn finish<T: Copy + Into<i128>>(call: &Call, function: F, results: &[T], taken: 
 fn floats(call: &Call, function: F, sorted: &Sorted<'_>, frames: &Frames, taken: &Taken) -> Result<ArrayRef> {
     let column = stoa_functions::floats::with_one_nan(&sorted.rows.columns[call.args[0]]);
     let column = column.as_primitive::<Float64Type>();
-    let of = |empty, combine: fn(f64, f64) -> f64| {
-        let values = taken.values(column.values(), empty, |value| value);
-        combined(call, sorted, frames, taken, &Fold { values, empty, combine })
-    };
+    let of = |empty, combine: fn(f64, f64) -> f64| folded(call, (sorted, frames), taken, (column.values(), empty), combine);
     let mut results = match function {
         // The ends of the total order.
         F::Min => of(f64::from_bits(0x7FFF_FFFF_FFFF_FFFF), |a, b| if b.total_cmp(&a).is_lt() { b } else { a }),
         F::Max => of(f64::from_bits(u64::MAX), |a, b| if b.total_cmp(&a).is_gt() { b } else { a }),
-        _ => sums(call, (sorted, frames), taken, (column.values(), 0.0), |a, b| a + b),
+        _ => folded(call, (sorted, frames), taken, (column.values(), 0.0), |a, b| a + b),
     }?;
     if function == F::Avg {
         results.iter_mut().zip(&taken.counts).for_each(|(sum, count)| *sum /= *count as f64);

@@ -25,15 +25,14 @@ impl Candidates {
         let Some(valid) = valid.filter(|valid| valid.null_count() > 0) else {
             return Candidates { before: vec![], rows: vec![] };
         };
-        let (mut before, mut chosen) = (Vec::with_capacity(rows + 1), vec![]);
-        for (row, valid) in valid.iter().enumerate() {
-            before.push(number(chosen.len()));
-            if valid {
-                chosen.push(number(row));
-            }
-        }
-        before.push(number(chosen.len()));
-        Candidates { before, rows: chosen }
+        let mut before = Vec::with_capacity(rows + 1);
+        let mut count = 0;
+        before.push(count);
+        before.extend(valid.iter().map(|is_valid| {
+            count += u32::from(is_valid);
+            count
+        }));
+        Candidates { before, rows: valid.inner().set_indices_u32().collect() }
     }
 
     /// The places of the candidates of a range among all candidates.
