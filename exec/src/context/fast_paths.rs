@@ -44,7 +44,6 @@ fast_paths! {
     // Expressions.
     PerEntryExpressions "per_entry_expressions" "Evaluates an expression once per dictionary entry or per value of a small range",
     EagerBranches "eager_branches" "Evaluates cheap branches of CASE and COALESCE for all rows",
-    NarrowBranches "narrow_branches" "Keeps the DECIMAL results of CASE and COALESCE in 64 bits",
     CaseDictionary "case_dictionary" "Returns the constant strings of CASE as dictionary codes",
     PerfectHashLists "perfect_hash_lists" "Tests short IN lists of strings with a perfect hash table",
     PrefixSubstring "prefix_substring" "Cuts the first four characters out of string views",
@@ -55,7 +54,6 @@ fast_paths! {
     DirectAggregation "direct_aggregation" "Indexes accumulators by a dense integer key",
     RangeAggregation "range_aggregation" "Aggregates each range of a clustered key separately",
     RadixAggregation "radix_aggregation" "Partitions rows first if their keys rarely repeat",
-    SecondRadixPass "second_radix_pass" "Partitions again if the groups of a partition exceed the cache",
     JointPartitions "joint_partitions" "Aggregates all partitions in one pipeline if there are many groups",
     PackedGroupKeys "packed_group_keys" "Packs group keys into one word",
     GroupArray "group_array" "Finds packed keys in an array instead of a hash table",

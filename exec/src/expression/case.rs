@@ -10,7 +10,7 @@ use stoa_plan::DataType;
 
 use super::logic::{scattered, truths};
 use super::node::{Compiled, select};
-use super::value::{Evaluated, Ints, from_i64};
+use super::value::Evaluated;
 use crate::batch::canonical;
 use crate::batch::columns::{concat_arrays, gather};
 use crate::context::fast_paths::FastPath;
@@ -30,8 +30,6 @@ pub(crate) struct Case {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Form {
     pub(crate) ty: DataType,
-    /// Whether they are decimals of more than 18 digits whose bounds prove that they fit 64 bits.
-    pub(crate) narrow: bool,
     /// Whether cheap branches are evaluated for all rows.
     pub(crate) eager: bool,
 }
@@ -94,11 +92,7 @@ impl Form {
     /// The value of a branch for all rows.
     fn of(self, part: &Compiled, batch: &Batch) -> Result<Evaluated> {
         let value = part.evaluate(batch)?;
-        let array = match value.array().data_type() {
-            arrow::datatypes::DataType::Decimal64(18, _) if self.narrow => return Ok(value),
-            _ if self.narrow => Ints::<i64>::of(&value).and_then(|ints| from_i64(ints.all().to_vec(), ints.nulls, self.ty))?,
-            _ => canonical(value.array(), self.ty)?,
-        };
+        let array = canonical(value.array(), self.ty)?;
         Ok(value.with(array))
     }
 

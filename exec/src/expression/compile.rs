@@ -203,10 +203,7 @@ impl Compiler<'_> {
         let values = results.filter(|result| result.constant().is_none_or(|value| value.null_count() == 0));
         let range = values.filter_map(|result| bounds::effective(result.bounds, ty)).reduce(bounds::union);
         let eager = self.settings.uses(FastPath::EagerBranches);
-        let narrow = matches!(ty, DataType::Decimal { precision: 19.., .. })
-            && range.is_some_and(|range| bounds::narrow(ty, range))
-            && self.settings.uses(FastPath::NarrowBranches);
-        (Form { ty, narrow, eager }, Bounds { range })
+        (Form { ty, eager }, Bounds { range })
     }
 
     /// Wraps the highest nodes that read one column only, of strings or of few numbers.

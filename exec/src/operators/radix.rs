@@ -38,18 +38,8 @@ const MOST_BITS: u32 = 16;
 const REWRITTEN: RangeInclusive<u32> = 2..=6;
 
 impl Share {
-    /// All shares of so many bits, by their numbers.
-    pub fn all(bits: u32) -> impl Iterator<Item = Share> {
-        (0..1 << bits).map(move |value| Share { bits, value })
-    }
-
-    /// The number of the share of so many bits that has a hash.
-    pub fn number(bits: u32, hash: u64) -> u64 {
-        (hash / PARTS as u64) & ((1 << bits) - 1)
-    }
-
     pub fn has(self, hash: u64) -> bool {
-        Share::number(self.bits, hash) == self.value
+        (hash / PARTS as u64) & ((1 << self.bits) - 1) == self.value
     }
 
     /// Whether it can be cut into smaller ones.

@@ -21,7 +21,7 @@ use crate::batch::columns::gather_batch;
 use crate::context::disk::Stored;
 use crate::context::fast_paths::FastPath;
 use crate::operators::radix::{PARTS, Share, part_of};
-use crate::{Batch, Error, Result};
+use crate::{Batch, Result};
 
 /// Groups, or rows that calls keep, from which on states are merged in parallel.
 const PARALLEL: usize = 100_000;
@@ -271,15 +271,7 @@ impl MergedParts {
             Ok(Some(state.groups() == 0 || take(state)?))
         };
         let rewrite = |share, waiting: &RadixPartition| self.rewritten(parts, waiting, share);
-        let (waiting, expected) = (parts.take(part)?, self.expected.load(Ordering::Relaxed));
-        let most = if expected > 0 { expected } else { waiting.rows.iter().map(|rows| rows.rows).sum() };
-        let more = match waiting.in_shares(most, &self.plan, &parts.ctx)? {
-            Some(cut) => cut
-                .shares
-                .iter()
-                .try_fold(true, |more, (share, rows)| Ok::<_, Error>(more && share.each(rows, &mut work, &rewrite)?))?,
-            None => Share::default().each(&waiting, &mut work, &rewrite)?,
-        };
+        let more = Share::default().each(&parts.take(part)?, &mut work, &rewrite)?;
         self.expected.store(groups, Ordering::Relaxed);
         Ok(more)
     }

@@ -1,7 +1,5 @@
 //! Radix partitioning: rows that no worker's table would make fewer wait in parts by the hash of their keys, and one thread groups each
 //! part, in a table that fits the cache. What does not fit memory waits on disk.
-//!
-//! A part whose groups would exceed the cache is partitioned a second time.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -9,17 +7,15 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use arrow::array::ArrayRef;
 use parking_lot::Mutex;
-use stoa_kernels::elementwise;
 use stoa_plan::DataType;
 
-use super::GroupedAggregation;
 use super::groups::Groups;
 use super::route::{CACHED, Route};
 use super::slot::Slot;
 use super::waiting::EncodedRows;
 use crate::context::disk::Stored;
 use crate::context::fast_paths::FastPath;
-use crate::operators::radix::{PARTS, Ranks, Scatter, Share, store_by_part};
+use crate::operators::radix::{PARTS, Ranks, Scatter, store_by_part};
 use crate::{Batch, QueryContext, Reservation, Result};
 
 /// Rows that one worker gathers before it scatters them.
@@ -49,44 +45,6 @@ pub(super) struct RadixPartition {
     pub(super) stored_rows: Vec<Stored>,
     /// Groups of states that did not fit memory: several may have the same keys.
     pub(super) stored_groups: Vec<Stored>,
-}
-
-impl RadixPartition {
-    /// The rows in shares whose groups fit the cache, if all of them make so many that do not: a second pass of radix partitioning. `None`
-    /// also where that lacks memory.
-    pub(super) fn in_shares(&self, groups: usize, plan: &GroupedAggregation, ctx: &QueryContext) -> Result<Option<Shares>> {
-        let mut memory = ctx.memory.reserve("an aggregation");
-        let is_stored = !self.stored_rows.is_empty() || !self.stored_groups.is_empty();
-        if groups <= 2 * CACHED
-            || is_stored
-            || !ctx.settings.uses(FastPath::SecondRadixPass)
-            || !matches!(ctx.hold(&mut memory, 2 * self.bytes), Ok(true))
-        {
-            return Ok(None);
-        }
-        let bits = if groups <= 8 * CACHED { 4 } else { PARTS.ilog2() };
-        let mut shares: Vec<_> = Share::all(bits).map(|share| (share, RadixPartition::default())).collect();
-        let (mut ranks, mut first) = (Ranks::default(), 0);
-        for (at, rows) in self.rows.iter().enumerate() {
-            ranks.extend(&elementwise::map(&rows.hashes(&plan.format)?, |hash| Share::number(bits, hash)));
-            if ranks.len() >= SCATTERED || at + 1 == self.rows.len() {
-                ctx.cancel.check()?;
-                let scatter = std::mem::take(&mut ranks).scatter();
-                let all = EncodedRows::joined(&self.rows[first..=at], &plan.input_types, Some(&scatter))?;
-                for ((_, share), range) in shares.iter_mut().zip(scatter.parts).filter(|(_, range)| !range.is_empty()) {
-                    share.rows.push(all.slice(range.start, range.len()));
-                }
-                first = at + 1;
-            }
-        }
-        Ok(Some(Shares { shares, _memory: memory }))
-    }
-}
-
-/// The rows of a part, by share.
-pub(super) struct Shares {
-    pub(super) shares: Vec<(Share, RadixPartition)>,
-    _memory: Reservation,
 }
 
 /// What a worker sends past its own groups.
