@@ -62,6 +62,22 @@ fn sparse_keys_use_buckets_unless_they_are_skewed() {
 }
 
 #[test]
+fn a_few_far_keys_leave_the_others_dense() {
+    let pair = tables();
+    let far = "CASE WHEN i % 1000 = 1 THEN 4000000000000 WHEN i = 2 THEN -999999999 WHEN i = 3 THEN NULL ELSE i % 2000 END";
+    let sides = format!("WITH x AS (SELECT i, {far} AS k FROM f), y AS (SELECT i, {far} AS k FROM range(3000) s (i))");
+    for rest in [
+        "x JOIN y ON x.k = y.k",
+        "x FULL JOIN y ON x.k + 1 = y.k",
+        "x LEFT JOIN y ON x.k IS NOT DISTINCT FROM y.k AND x.i > y.i",
+        "x WHERE NOT EXISTS (SELECT 1 FROM y WHERE x.k = y.k + 7)",
+    ] {
+        let sql = format!("{sides} SELECT count(*), sum(x.i), sum(x.k) FROM {rest}");
+        assert!(pair.compare(&sql) && pair.notes(&sql, " outliers"), "{sql}");
+    }
+}
+
+#[test]
 fn key_sets_are_exact_in_integer_encodings() {
     let pair = Pair::new();
     for (encoding, key) in [

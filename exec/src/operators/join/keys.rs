@@ -22,6 +22,7 @@ use stoa_plan::DataType;
 
 use super::build::PARALLEL_ROWS;
 use super::hashed::KeyTable;
+use super::outliers::Outliers;
 use crate::context::fast_paths::FastPath;
 use crate::expression::same;
 use crate::operators::aggregate::{KeyFormat, KeyRows};
@@ -82,6 +83,8 @@ impl Probes {
 pub(crate) enum KeyForm {
     /// Packed integers are the codes. Without keys, all rows have the code 0.
     Dense(Vec<KeyCode>),
+    /// The same, but a few far ones are moved next to the others.
+    Stretched(Vec<KeyCode>, Outliers),
     /// The positions of packed integers are the codes.
     Bucketed(Vec<KeyCode>, Buckets),
     /// A hash table has them.
@@ -200,6 +203,10 @@ impl KeyForm {
             Some(mut parts) => {
                 put_widest_highest(&mut parts);
                 let (mut codes, limit) = (packed(&parts, columns, rows as usize)?, count(&parts));
+                if let Some(outliers) = Outliers::find(&codes, most).filter(|_| uses(FastPath::DenseJoinKeys)) {
+                    let (codes, slots) = (outliers.codes(&codes), outliers.slots());
+                    return Ok((KeyForm::Stretched(parts, outliers), codes, slots));
+                }
                 if suit_buckets(&codes, limit)
                     && uses(FastPath::BucketedJoinKeys)
                     && let Some(buckets) = super::bucketing::buckets(&codes, limit, &ctx.cancel)?
@@ -246,6 +253,7 @@ impl KeyForm {
     fn look_up(&self, columns: &[ArrayRef], rows: usize) -> Result<Vec<u64>> {
         match self {
             KeyForm::Dense(parts) => packed(parts, columns, rows),
+            KeyForm::Stretched(parts, outliers) => Ok(outliers.codes(&packed(parts, columns, rows)?)),
             KeyForm::Bucketed(parts, buckets) => {
                 let mut codes = packed(parts, columns, rows)?;
                 buckets.locate(&mut codes);
@@ -261,7 +269,7 @@ impl KeyForm {
     /// Bytes that it holds.
     pub fn memory(&self) -> usize {
         match self {
-            KeyForm::Dense(_) => 0,
+            KeyForm::Dense(_) | KeyForm::Stretched(..) => 0,
             KeyForm::Bucketed(_, buckets) => buckets.memory(),
             KeyForm::Hashed(_, table) => table.memory(),
         }

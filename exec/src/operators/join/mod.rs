@@ -20,6 +20,7 @@ mod misses;
 mod narrow;
 pub(crate) mod nearest;
 mod nearest_first;
+mod outliers;
 pub(crate) mod parted;
 pub(crate) mod partitioning;
 mod pieces;

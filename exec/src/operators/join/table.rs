@@ -78,6 +78,7 @@ impl JoinTable {
             KeyForm::Hashed(_, table) => format!("hash join{unique}, {} slots", table.slots()),
             KeyForm::Bucketed(_, buckets) => format!("bucket join{unique}, {} entries", buckets.entries()),
             KeyForm::Dense(_) => self.index.description(),
+            KeyForm::Stretched(_, outliers) => format!("{}, {} outliers", self.index.description(), outliers.count()),
         };
         let by_rank = if self.ranks.is_some() { ", by rank" } else { "" };
         let in_order = if self.band.is_some() { ", in the order of a value" } else { "" };
