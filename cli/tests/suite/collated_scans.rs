@@ -89,10 +89,15 @@ fn random_queries_under_other_collations() {
 fn a_second_spelling_ends_grouping_by_bytes() {
     let pair = load("utf8mb4_general_ci", ALPHABETS[0]);
     let sql = "SELECT sorted, count(*) FROM t GROUP BY 1 ORDER BY 1";
+    let rolled = "SELECT sorted, i % 2, count(*) FROM t GROUP BY CUBE (sorted, i % 2)";
+    let with_least = "SELECT sorted, min(sorted), grouping(sorted) FROM t GROUP BY ROLLUP (sorted)";
     for (spelling, is_same) in [("asasasas", true), ("asasasAs", false), ("asasasas ", false), ("asasasás", false)] {
         assert!(pair.compare(&format!("BEGIN; INSERT INTO t (i, sorted) VALUES (-1, '{spelling}')")));
-        assert!(pair.compare(sql));
-        assert_eq!(pair.notes(sql, "compared as bytes"), is_same, "{spelling}");
+        for sql in [sql, rolled] {
+            assert!(pair.compare(sql));
+            assert_eq!(pair.notes(sql, "compared as bytes"), is_same, "{spelling}: {sql}");
+        }
+        assert!(pair.compare(with_least));
         assert!(pair.compare("ROLLBACK"));
     }
 }

@@ -5,7 +5,9 @@
 
 use stoa_columnstore::internal::Alphabet;
 use stoa_plan::internal::COSTS;
-use stoa_plan::{Aggregate, AggregateCall, AggregateFunction, ColumnId, ExchangeKind, Expr, Node, NodeId, Phase, Plan, Query};
+use stoa_plan::{
+    Aggregate, AggregateCall, AggregateFunction, ColumnId, ExchangeKind, Expr, Field, Node, NodeId, Phase, Plan, Query, UnaryOp,
+};
 
 use crate::query::Storage;
 use crate::query::required::Required;
@@ -16,7 +18,14 @@ pub(super) fn group_by_bytes(query: &Query, storage: &dyn Storage) -> Option<(Qu
     let (mut found, mut required) = (Vec::<(NodeId, ColumnId)>::new(), None);
     for root in query.plans() {
         root.walk(&mut |plan| {
-            let Some((first, aggregate)) = first_step(plan) else { return };
+            if let Node::Project { input, exprs } = &plan.node
+                && let Some((first, aggregate)) = first_step(input).filter(|(_, own)| !own.grouping_sets.is_empty())
+            {
+                let is_plain = |key: &Expr| has_one_spelling(key, &aggregate.input, storage) == Some(true);
+                let keys = aggregate.keys.iter().filter(|key| only_masks_spelling(key, aggregate, exprs) && is_plain(&key.1));
+                found.extend(keys.flat_map(|(field, _)| [plan.id, input.id, first].map(|node| (node, field.id))));
+            }
+            let Some((first, aggregate)) = first_step(plan).filter(|(_, own)| own.grouping_sets.is_empty()) else { return };
             let is_plain = |key: &Expr| has_one_spelling(key, &aggregate.input, storage) == Some(true);
             let mut is_read = |id| required.get_or_insert_with(|| Required::of(query)).wants(plan, id) || is_mentioned(query, id);
             let keys =
@@ -30,8 +39,17 @@ pub(super) fn group_by_bytes(query: &Query, storage: &dyn Storage) -> Option<(Qu
     let mut query = (!found.is_empty()).then(|| query.clone())?;
     for root in query.plans_mut() {
         root.walk_mut(&mut |plan| {
-            let Node::Aggregate(aggregate) = &mut plan.node else { return };
-            found.iter().filter(|(node, _)| *node == plan.id).for_each(|(_, id)| use_bytes(aggregate, *id));
+            for (_, id) in found.iter().filter(|(node, _)| *node == plan.id) {
+                match &mut plan.node {
+                    Node::Aggregate(aggregate) => use_bytes(aggregate, *id),
+                    Node::Project { exprs, .. } => exprs.iter_mut().for_each(|(_, expr)| {
+                        if let Some(spelling) = masked_by(expr, *id) {
+                            *expr = spelling.clone();
+                        }
+                    }),
+                    _ => {}
+                }
+            }
         });
     }
     Some((query, found.into_iter().map(|(node, _)| node).collect()))
@@ -41,7 +59,6 @@ pub(super) fn group_by_bytes(query: &Query, storage: &dyn Storage) -> Option<(Qu
 fn first_step(plan: &Plan) -> Option<(NodeId, &Aggregate)> {
     let Node::Aggregate(last) = &plan.node else { return None };
     match (&last.phase, &last.input.node) {
-        _ if !last.grouping_sets.is_empty() => None,
         (Phase::Single, _) => Some((plan.id, last)),
         (Phase::Final, Node::Exchange { input, kind: ExchangeKind::Gather }) => {
             let Node::Aggregate(first) = &input.node else { return None };
@@ -50,6 +67,29 @@ fn first_step(plan: &Plan) -> Option<(NodeId, &Aggregate)> {
         }
         _ => None,
     }
+}
+
+/// The value of `CASE WHEN key IS NOT NULL THEN value END`, which hides a spelling in the grouping sets without its key.
+fn masked_by(expr: &Expr, key: ColumnId) -> Option<&Expr> {
+    let Expr::Case { branches, otherwise: None, .. } = expr else { return None };
+    let [(Expr::Unary { op: UnaryOp::IsNotNull, input }, value)] = &branches[..] else { return None };
+    (input.as_column() == Some(key)).then_some(value)
+}
+
+/// Whether the projection above an aggregation reads a key and its spelling only as in [`masked_by`].
+fn only_masks_spelling((field, key): &(Field, Expr), aggregate: &Aggregate, exprs: &[(Field, Expr)]) -> bool {
+    let Some(at) = spelling_call(aggregate, key.without_collation_key()) else { return false };
+    let spelling = aggregate.calls[at].0.id;
+    let is_masked = |expr: &Expr| masked_by(expr, field.id).and_then(Expr::as_column) == Some(spelling);
+    exprs.iter().all(|(_, expr)| is_masked(expr) || !expr.columns().iter().any(|id| [field.id, spelling].contains(id)))
+}
+
+/// The position of the call that chooses the spelling of a text.
+fn spelling_call(aggregate: &Aggregate, text: &Expr) -> Option<usize> {
+    let is_spelling = |call: &AggregateCall| {
+        call.function == AggregateFunction::Min && call.filter.is_none() && call.args.first() == Some(text)
+    };
+    aggregate.calls.iter().position(|(_, call)| is_spelling(call))
 }
 
 /// The argument of `count(DISTINCT ...)`.
@@ -91,14 +131,12 @@ fn has_one_spelling(key: &Expr, input: &Plan, storage: &dyn Storage) -> Option<b
 
 /// Replaces the collation key in a group key or a count. A group key takes over the column of its spelling.
 fn use_bytes(aggregate: &mut Aggregate, id: ColumnId) {
-    if let Some((field, key)) = aggregate.keys.iter_mut().find(|(field, _)| field.id == id) {
-        *key = key.without_collation_key().clone();
-        let is_spelling = |call: &AggregateCall| {
-            call.function == AggregateFunction::Min && call.filter.is_none() && call.args.first() == Some(&*key)
-        };
-        if let Some(at) = aggregate.calls.iter().position(|(_, call)| is_spelling(call)) {
-            *field = aggregate.calls.remove(at).0;
+    if let Some(at) = aggregate.keys.iter().position(|(field, _)| field.id == id) {
+        let text = aggregate.keys[at].1.without_collation_key().clone();
+        if let Some(call) = spelling_call(aggregate, &text) {
+            aggregate.keys[at].0 = aggregate.calls.remove(call).0;
         }
+        aggregate.keys[at].1 = text;
     } else if let Some((_, call)) = aggregate.calls.iter_mut().find(|(field, _)| field.id == id) {
         call.args[0] = call.args[0].without_collation_key().clone();
     }
