@@ -288,6 +288,15 @@ fn many_facts_of_a_key_are_joined_to_their_dimension_once() {
 }
 
 #[test]
+fn a_repeated_aggregation_with_a_scalar_subquery_runs_once() {
+    let place = place();
+    let groups = "WITH g AS (SELECT k % 10 AS d, count(*) AS n FROM t WHERE id > (SELECT max(id) FROM few) GROUP BY d)";
+    let query = format!("{groups} SELECT count(*) AS n FROM g a JOIN g b USING (d) WHERE a.n + b.n < 2 * (SELECT max(n) FROM g)");
+    assert_eq!(place.csv(&query), "n\n3\n");
+    assert!(rows_of(&place, "Scan t", &query) < ROWS);
+}
+
+#[test]
 fn plans_have_no_operators_whose_work_is_not_read() {
     let place = Place::new();
     place.csv("CREATE TABLE m (i INT NOT NULL, k INT); INSERT INTO m VALUES (1, 1), (2, 1)");

@@ -21,7 +21,10 @@ pub fn run(query: &mut Query, estimator: &mut Estimator<'_>) {
         }
         let Some(plan) = plan else { return };
         estimator.remember(next, &plan);
-        let at = query.subplans.iter().take_while(|subplan| constant(subplan).is_some()).count();
+        let constants = query.subplans.iter().take_while(|subplan| is_constant(subplan)).count();
+        let last_input =
+            query.subplans.iter().rposition(|subplan| scalar(subplan).is_some_and(|id| reads(&plan, |own| own == id)));
+        let at = last_input.map_or(0, |at| at + 1).max(constants);
         query.subplans.insert(at, Subplan { kind: SubplanKind::Shared(next), plan });
         next += 1;
     }
@@ -39,10 +42,10 @@ fn repeated(query: &Query, estimator: &Estimator<'_>) -> Option<Plan> {
     }
     let mut candidates: Vec<_> = found.into_iter().filter(|(tables, nodes)| !tables.is_empty() && nodes.len() > 1).collect();
     candidates.sort_by_key(|(tables, _)| std::cmp::Reverse(tables.len()));
-    let constants: Vec<ParameterId> = query.subplans.iter().map_while(constant).collect();
+    let scalars: Vec<ParameterId> = query.subplans.iter().filter_map(scalar).collect();
     for (_, nodes) in candidates {
         let mut seen: Vec<(usize, Plan)> = Vec::new();
-        for node in nodes.into_iter().filter(|node| is_shareable(node, &constants)) {
+        for node in nodes.into_iter().filter(|node| is_shareable(node, &scalars)) {
             let (size, nameless) = (size(node), nameless(node));
             if seen.iter().any(|(other, plan)| *other == size && *plan == nameless) {
                 if estimator.leaves <= 1
@@ -75,25 +78,28 @@ fn size(plan: &Plan) -> usize {
     size
 }
 
-/// The parameter that a subplan gives the value of a literal.
-fn constant(subplan: &Subplan) -> Option<ParameterId> {
-    match (&subplan.kind, &subplan.plan.node) {
-        (SubplanKind::Scalar(id), Node::Values(_)) => Some(*id),
-        _ => None,
-    }
+/// The parameter whose value a subplan computes.
+fn scalar(subplan: &Subplan) -> Option<ParameterId> {
+    if let SubplanKind::Scalar(id) = subplan.kind { Some(id) } else { None }
 }
 
-/// Whether a plan calls no volatile function, and needs nothing that runs before but constants.
-fn is_shareable(plan: &Plan, constants: &[ParameterId]) -> bool {
-    let mut shareable = !has_volatile_calls(plan);
-    plan.walk(&mut |node| {
-        let mut depends = matches!(node.node, Node::SubplanScan(_));
-        for expr in node.expressions() {
-            depends |= expr.has_parameter(|id| !constants.contains(&id));
-        }
-        shareable &= !depends;
-    });
-    shareable
+/// Whether a subplan gives a parameter the value of a literal.
+fn is_constant(subplan: &Subplan) -> bool {
+    scalar(subplan).is_some() && matches!(subplan.plan.node, Node::Values(_))
+}
+
+/// Whether a plan reads a parameter that passes a test.
+fn reads(plan: &Plan, test: impl Fn(ParameterId) -> bool) -> bool {
+    let mut found = false;
+    plan.walk(&mut |node| found |= node.expressions().into_iter().any(|expr| expr.has_parameter(&test)));
+    found
+}
+
+/// Whether a plan calls no volatile function, and needs nothing that runs before but scalar subplans.
+fn is_shareable(plan: &Plan, scalars: &[ParameterId]) -> bool {
+    let mut reads_subplan = false;
+    plan.walk(&mut |node| reads_subplan |= matches!(node.node, Node::SubplanScan(_)));
+    !reads_subplan && !has_volatile_calls(plan) && !reads(plan, |id| !scalars.contains(&id))
 }
 
 /// Puts scans of a shared subplan in the place of every plan that is `shared`; the first of them becomes the subplan.
