@@ -81,12 +81,6 @@ SELECT count(DISTINCT hash(i)) FROM range(20000000) t (i);
 -- lines with their parts
 SELECT max(p_size + l_linenumber), max(p_retailprice - l_tax) FROM lineitem JOIN part ON p_partkey = l_partkey;
 
--- orders with their customers
-SELECT max(c_nationkey + o_shippriority), max(c_acctbal + o_totalprice) FROM orders JOIN customer ON c_custkey = o_custkey;
-
--- lines with their suppliers
-SELECT max(s_suppkey + l_linenumber), max(s_acctbal - l_tax) FROM lineitem JOIN supplier ON s_suppkey = l_suppkey;
-
 -- keys of sold parts
 SELECT max(p_partkey + l_linenumber) FROM lineitem JOIN part ON p_partkey = l_partkey WHERE p_size > 5;
 
@@ -94,26 +88,17 @@ SELECT max(p_partkey + l_linenumber) FROM lineitem JOIN part ON p_partkey = l_pa
 SELECT max(ps_supplycost * l_quantity), max(ps_availqty - l_linenumber) FROM lineitem
 JOIN partsupp ON ps_partkey = l_partkey AND ps_suppkey = l_suppkey;
 
--- lines with their orders
-SELECT max(l_shipdate - o_orderdate), max(o_totalprice - l_extendedprice) FROM lineitem JOIN orders ON o_orderkey = l_orderkey;
+-- first lines
+SELECT max(l_tax + o_totalprice) FROM lineitem JOIN orders ON l_orderkey = o_orderkey AND l_linenumber = o_shippriority + 1;
 
--- lines by country
-SELECT n_name, l_returnflag, sum(l_quantity), max(l_extendedprice + s_acctbal) FROM lineitem JOIN supplier ON s_suppkey = l_suppkey
-JOIN nation ON n_nationkey = s_nationkey GROUP BY 1, 2;
+-- no later order
+SELECT count(*) FROM lineitem WHERE NOT EXISTS (SELECT 1 FROM orders WHERE o_custkey = l_partkey AND o_orderdate > l_shipdate);
 
--- sales in some countries
-SELECT count(*) FROM (SELECT c_nationkey, c_acctbal FROM customer) c JOIN nation ON n_nationkey = c_nationkey
-WHERE CASE WHEN c_acctbal > 0 THEN lower(n_name) END LIKE '%an%';
+-- spread by mode
+SELECT l_shipmode, l_shipinstruct, stddev(l_quantity) FROM lineitem GROUP BY ALL;
 
--- largest order by its lines
-SELECT max(q), max(p), max(d) FROM (SELECT l_orderkey, l_linestatus, sum(l_quantity) q, avg(l_extendedprice) p, max(l_shipdate) d
-FROM lineitem GROUP BY 1, 2) t;
+-- top three by mode
+SELECT * FROM lineitem QUALIFY row_number() OVER (PARTITION BY l_shipmode ORDER BY l_extendedprice DESC) <= 3;
 
--- longest order
-SELECT max(n), max(p) FROM (SELECT l_orderkey, l_linenumber // 4, count(*) n, sum(l_extendedprice) p FROM lineitem GROUP BY 1, 2) t;
-
--- clerk by name
+-- customer by name
 SELECT count(*) FROM customer WHERE c_name = 'Customer#000077777';
-
--- visits per visitor
-SELECT max(n), max(s) FROM (SELECT hash(i // 2), count(*) n, sum(i) s FROM range(40000000) t (i) GROUP BY 1) v;
