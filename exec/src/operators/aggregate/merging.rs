@@ -41,7 +41,7 @@ pub(crate) struct MergedParts {
     states: Vec<AggregateState>,
     cut: Cut,
     /// The groups of the part that was merged last: hashes give all about as many.
-    pub(super) expected: AtomicUsize,
+    expected: AtomicUsize,
 }
 
 /// How groups are cut into parts.

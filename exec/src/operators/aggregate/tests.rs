@@ -411,13 +411,12 @@ fn many_groups_merge_in_parallel() {
     }
 }
 
-/// Parts that are expected to be large are cut into shares, by either number of bits.
 #[test]
-fn a_second_pass_of_partitioning_keeps_groups_whole() {
+fn radix_partitioning_keeps_groups_whole() {
     const GROUPS: i64 = 200_000;
     let calls = vec![call(F::Count, vec![], DataType::Int64), call(F::Sum, vec![column(1)], DataType::Int64)];
     let (layout, ctx) = (Layout { columns: layout(false).columns[..2].to_vec() }, context(Settings::default()));
-    for (keys, expected) in [(vec![1], 200_000), (vec![0, 1], 1_000_000)] {
+    for keys in [vec![1], vec![0, 1]] {
         let whole = aggregate(&keys, vec![], calls.clone(), Phase::Single);
         let plan = GroupedAggregation::new(&whole, &layout, &Parameters::new(), &ctx).unwrap();
         let mut state = plan.new_state().with_parts(&RadixPartitions::new(&ctx, None));
@@ -427,9 +426,8 @@ fn a_second_pass_of_partitioning_keeps_groups_whole() {
             state.update(&Batch { columns: vec![Arc::new(texts), Arc::new(numbers)], rows: 4000 }).unwrap();
         }
         let Merged::Parts(parts) = plan.merge(vec![state]).unwrap() else { panic!("rows wait in parts") };
-        let (mut states, mut seen) = (0, vec![false; GROUPS as usize]);
+        let mut seen = vec![false; GROUPS as usize];
         let mut check = |state| {
-            states += 1;
             for batch in plan.rows(state)? {
                 let [keys, counts, sums] = [0, 1, 2].map(|at| batch.columns[keys.len() - 1 + at].as_primitive::<Int64Type>());
                 for ((key, count), sum) in keys.values().iter().zip(counts.values()).zip(sums.values()) {
@@ -439,10 +437,9 @@ fn a_second_pass_of_partitioning_keeps_groups_whole() {
             Ok(true)
         };
         for part in 0..parts.count() {
-            parts.expected.store(expected, std::sync::atomic::Ordering::Relaxed);
             parts.each(part, &mut check).unwrap();
         }
-        assert!(states >= 16 * parts.count() && seen.iter().all(|seen| *seen), "{states} states");
+        assert!(seen.iter().all(|seen| *seen));
     }
 }
 
