@@ -75,6 +75,9 @@ fn a_few_far_keys_leave_the_others_dense() {
         let sql = format!("{sides} SELECT count(*), sum(x.i), sum(x.k) FROM {rest}");
         assert!(pair.compare(&sql) && pair.notes(&sql, " outliers"), "{sql}");
     }
+    let sparse =
+        "SELECT count(*) FROM f JOIN (SELECT i * 9000 AS k FROM range(800) s (i) UNION ALL SELECT 99999999999) y ON i * 100 = k";
+    assert!(pair.compare(sparse) && !pair.notes(sparse, " outliers"));
 }
 
 #[test]

@@ -203,7 +203,8 @@ impl KeyForm {
             Some(mut parts) => {
                 put_widest_highest(&mut parts);
                 let (mut codes, limit) = (packed(&parts, columns, rows as usize)?, count(&parts));
-                if let Some(outliers) = Outliers::find(&codes, most).filter(|_| uses(FastPath::DenseJoinKeys)) {
+                let span = most.min(u64::from(rows) * DENSE_CODES_PER_ROW);
+                if let Some(outliers) = Outliers::find(&codes, span).filter(|_| uses(FastPath::DenseJoinKeys)) {
                     let (codes, slots) = (outliers.codes(&codes), outliers.slots());
                     return Ok((KeyForm::Stretched(parts, outliers), codes, slots));
                 }
