@@ -9,7 +9,7 @@ level. The scans run only on lineitem.parquet, which the `tpch_parquet` example 
 
 Each statement runs RUNS times in a process of its own, the engines taking turns, and the run with the least CPU time counts. Stoa's times
 include the start of its process. DuckDB's exclude the start of Python and the import of the module.
-pip install duckdb pyarrow
+pip install duckdb
 """
 
 import argparse
@@ -17,12 +17,11 @@ import dataclasses
 import os
 import pathlib
 import re
+import shutil
 import subprocess
 import sys
 import time
 from collections.abc import Iterator
-
-from shapes import fresh
 
 FORMATS = {"csv": "FORMAT csv", "jsonl": "FORMAT jsonl", "parquet": "FORMAT parquet, COMPRESSION zstd"}
 SCANS = {
@@ -73,6 +72,12 @@ def run(command: list[str]) -> tuple[Cost, str]:
     if process.returncode != 0:
         sys.exit(f"{' '.join(command)} failed:\n{output}")
     return Cost(usage.ru_utime + usage.ru_stime, time.perf_counter() - started, usage.ru_maxrss // 1024), output
+
+
+def fresh(path: pathlib.Path) -> pathlib.Path:
+    shutil.rmtree(path, ignore_errors=True)
+    path.unlink(missing_ok=True)
+    return path
 
 
 def megabytes(path: pathlib.Path) -> float:

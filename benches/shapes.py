@@ -19,7 +19,6 @@ import importlib
 import math
 import os
 import pathlib
-import shutil
 import subprocess
 import sys
 import tempfile
@@ -31,6 +30,7 @@ import duckdb
 import pyarrow
 import pyarrow.parquet
 
+from files import fresh as fresh
 from suites.layouts import SHARD_KEYS, declaration
 from suites.suite import Suite
 
@@ -153,12 +153,6 @@ class ChDB:
 
 
 ENGINES: dict[str, Callable[[argparse.Namespace], Engine]] = {"stoa": Stoa, "cluster": OnCluster, "duckdb": DuckDB, "chdb": ChDB}
-
-
-def fresh(path: pathlib.Path) -> pathlib.Path:
-    shutil.rmtree(path, ignore_errors=True)
-    path.unlink(missing_ok=True)
-    return path
 
 
 def files(suite: Suite, scale: float, folder: pathlib.Path) -> dict[str, pathlib.Path]:
