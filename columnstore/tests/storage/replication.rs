@@ -31,27 +31,34 @@ impl Link {
         link
     }
 
-    /// Sends all that there is.
-    fn feed(&self) {
-        let master = self.master.lock().upgrade().unwrap();
+    /// Sends all that there is. It must not panic: a background merge may commit after its test has removed the folders.
+    fn feed(&self) -> Sent {
+        let master = self.master.lock().upgrade().ok_or("the master is closed")?;
         loop {
-            let records = master.records_after(self.replica.position().lsn, 1 << 16).unwrap().unwrap();
+            let records = master.records_after(self.replica.position().lsn, 1 << 16)?.ok_or("the log begins later")?;
             if records.is_empty() {
-                return;
+                return Ok(());
             }
-            send(&records, &self.replica);
+            try_send(&records, &self.replica)?;
         }
     }
 }
 
+type Sent = Result<(), Box<dyn std::error::Error>>;
+
 fn send(records: &[LogRecord], replica: &Arc<Database>) {
+    try_send(records, replica).unwrap();
+}
+
+fn try_send(records: &[LogRecord], replica: &Arc<Database>) -> Sent {
     for file in records.iter().flat_map(LogRecord::files) {
-        let mut receiver = replica.receive_file(&file.name).unwrap();
-        std::fs::read(&file.path).unwrap().chunks(1000).for_each(|part| receiver.write(part).unwrap());
-        receiver.finish().unwrap();
+        let mut receiver = replica.receive_file(&file.name)?;
+        std::fs::read(&file.path)?.chunks(1000).try_for_each(|part| receiver.write(part))?;
+        receiver.finish()?;
     }
     let sent: Vec<LogRecord> = records.iter().map(|r| LogRecord::new(r.lsn, r.term, r.body.clone())).collect();
-    replica.replicate(&sent).unwrap();
+    replica.replicate(&sent)?;
+    Ok(())
 }
 
 impl Replication for Link {
@@ -61,7 +68,7 @@ impl Replication for Link {
         if self.cut.load(Ordering::Relaxed) {
             return Err("another is".into());
         }
-        self.feed();
+        self.feed().map_err(|error| error.to_string())?;
         assert!(self.replica.position().lsn >= lsn);
         Ok(())
     }
@@ -175,7 +182,7 @@ fn a_master_ships_the_record_of_its_next_term() {
     master.create_table(wide_table("wide")).unwrap();
     link.cut.store(true, Ordering::Relaxed);
     insert(&master, 0, 1).unwrap_err();
-    Link::from(&master, &replica, 2).feed();
+    Link::from(&master, &replica, 2).feed().unwrap();
     assert_eq!(replica.position(), master.position());
 }
 
@@ -411,10 +418,10 @@ fn a_former_master_keeps_the_segments_of_its_successor() {
             transaction
         };
         let stale = load(&first, 0);
-        Link::from(&second, &first, 2).feed();
+        Link::from(&second, &first, 2).feed().unwrap();
         load(&second, 1000).commit().unwrap();
         if is_promoted_again {
-            Link::from(&first, &second, 3).feed();
+            Link::from(&first, &second, 3).feed().unwrap();
         }
         stale.commit().unwrap_err();
         let files = first.copy_source().files();
