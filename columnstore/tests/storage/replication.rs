@@ -39,18 +39,14 @@ impl Link {
             if records.is_empty() {
                 return Ok(());
             }
-            try_send(&records, &self.replica)?;
+            send(&records, &self.replica)?;
         }
     }
 }
 
 type Sent = Result<(), Box<dyn std::error::Error>>;
 
-fn send(records: &[LogRecord], replica: &Arc<Database>) {
-    try_send(records, replica).unwrap();
-}
-
-fn try_send(records: &[LogRecord], replica: &Arc<Database>) -> Sent {
+fn send(records: &[LogRecord], replica: &Arc<Database>) -> Sent {
     for file in records.iter().flat_map(LogRecord::files) {
         let mut receiver = replica.receive_file(&file.name)?;
         std::fs::read(&file.path)?.chunks(1000).try_for_each(|part| receiver.write(part))?;
@@ -373,7 +369,7 @@ fn a_copy_with_a_file_missing_is_none() {
     assert!(replica.replicate(&bare).is_err());
     // Nothing of the batch counts, and it can be sent again with its files.
     assert_eq!(replica.position().lsn, 0);
-    send(&records, &replica);
+    send(&records, &replica).unwrap();
     same(&master, &replica);
 }
 
