@@ -2,7 +2,7 @@
 
 mod charset;
 mod digest;
-mod encoding;
+pub(crate) mod encoding;
 mod keys;
 
 use std::fmt::Write;

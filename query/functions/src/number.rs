@@ -2,7 +2,7 @@
 
 mod float;
 mod integer;
-mod round;
+pub(crate) mod round;
 
 use arrow::array::ArrayRef;
 use arrow::datatypes::{Float64Type, Int64Type};

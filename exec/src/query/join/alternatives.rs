@@ -1,9 +1,9 @@
 //! The equalities in the condition of a join of which every matching pair has one.
 
+use stoa_plan::internal::operands;
 use stoa_plan::optimizer::is_volatile;
 use stoa_plan::{BinaryOp, DataType, Expr, Join, Literal, Side, Value};
 
-use super::band::conjuncts;
 use super::side_key;
 use crate::context::fast_paths::FastPath;
 use crate::expression::Expression;
@@ -17,7 +17,7 @@ const MOST: usize = 32;
 pub(super) fn keys(exec: &Executor<'_>, join: &Join, side: Side, layout: &Layout) -> Result<Vec<Expression>> {
     let residual = join.residual.as_ref().filter(|_| !join.null_equals_null);
     let of_conjunct = |conjunct| equalities(join, conjunct).filter(|all| all.len() <= MOST && all.iter().any(is_across));
-    let equalities = residual.and_then(|residual| conjuncts(residual).into_iter().find_map(of_conjunct));
+    let equalities = residual.and_then(|residual| operands(residual, BinaryOp::And).into_iter().find_map(of_conjunct));
     let equalities = equalities.filter(|_| exec.ctx.settings.uses(FastPath::DisjunctiveJoin));
     equalities.iter().flatten().map(|pair| exec.compile(&side_key(pair, side), layout)).collect()
 }
@@ -31,7 +31,7 @@ fn equalities(join: &Join, condition: &Expr) -> Option<Vec<(Expr, Expr)>> {
         _ if condition.reads_only(&join.left.fields()) => Some(vec![(condition.clone(), truth())]),
         _ if condition.reads_only(&join.right.fields()) => Some(vec![(truth(), condition.clone())]),
         Expr::Binary { op: BinaryOp::And, .. } => {
-            let parts = conjuncts(condition).into_iter().filter_map(|part| equalities(join, part));
+            let parts = operands(condition, BinaryOp::And).into_iter().filter_map(|part| equalities(join, part));
             parts.min_by_key(|pairs| !pairs.iter().all(is_across))
         }
         Expr::Binary { op: BinaryOp::Or, left, right, .. } => Some([equalities(join, left)?, equalities(join, right)?].concat()),

@@ -1,5 +1,6 @@
 //! The values in a join condition that build rows can be in the order of, and their limits.
 
+use stoa_plan::internal::operands;
 use stoa_plan::optimizer::is_volatile;
 use stoa_plan::{BinaryOp, DataType, Expr, Join, Node, Plan, Side};
 
@@ -33,7 +34,7 @@ impl Bands {
     /// Those of an ordinary join one side of which is built.
     pub fn of(plan: &Plan, side: Side) -> Option<Bands> {
         let Node::Join(join) = &plan.node else { return None };
-        let conjuncts = conjuncts(join.residual.as_ref()?);
+        let conjuncts = operands(join.residual.as_ref()?, BinaryOp::And);
         let mut all: Vec<Comparison> =
             distances(&conjuncts).iter().flat_map(|distance| of_distance(join, side, distance)).collect();
         all.extend(conjuncts.iter().filter_map(|conjunct| comparison(join, side, conjunct)));
@@ -75,13 +76,6 @@ impl Bands {
         let is_end_below = self.is_end_below();
         let (low, high, end) = (compiled(self.low)?, compiled(self.high)?, compiled(self.end)?);
         Ok(Limits { low, high, end, is_end_below, cover_all: self.cover_all })
-    }
-}
-
-pub(super) fn conjuncts(expr: &Expr) -> Vec<&Expr> {
-    match expr {
-        Expr::Binary { op: BinaryOp::And, left, right, .. } => [conjuncts(left), conjuncts(right)].concat(),
-        other => vec![other],
     }
 }
 

@@ -9,7 +9,7 @@ use arrow::array::{
 use arrow::compute::cast;
 use arrow::datatypes::{DataType as Arrow, Field, IntervalMonthDayNano};
 use stoa_functions::Zone;
-use stoa_functions::internal::CastRules;
+use stoa_functions::internal::{CastRules, push_hex};
 use stoa_plan::types::{DataType, MAX_TYPE_DEPTH};
 
 use super::leaves::trimmed;
@@ -158,9 +158,11 @@ fn uuids(array: &ArrayRef) -> ArrayRef {
     let (mut texts, mut text) = (StringViewBuilder::with_capacity(array.len()), String::new());
     for value in array.as_fixed_size_binary() {
         text.clear();
-        for (at, byte) in value.unwrap_or_default().iter().enumerate() {
-            text.extend(matches!(at, 4 | 6 | 8 | 10).then_some('-'));
-            text.extend([byte >> 4, byte & 15].map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)])));
+        push_hex(value.unwrap_or_default(), false, &mut text);
+        for at in [8, 13, 18, 23] {
+            if at < text.len() {
+                text.insert(at, '-');
+            }
         }
         texts.append_option(value.map(|_| &text));
     }

@@ -1,17 +1,10 @@
 //! Numbers, truth values and bytes as text. Short paths take what is written as nearly all are; those behind them take all that a cast
 //! does, and numbers with an exponent.
 
+use stoa_functions::internal::POWERS_OF_TEN;
+
 /// Digits that an `i64` holds whatever they are.
 const SHORT: usize = 18;
-/// The powers of ten up to the largest precision of a decimal.
-const POWERS: [i128; 39] = {
-    let (mut powers, mut exponent) = ([1; 39], 1);
-    while exponent < powers.len() {
-        powers[exponent] = 10 * powers[exponent - 1];
-        exponent += 1;
-    }
-    powers
-};
 
 /// A number of at most [`SHORT`] characters after an optional minus sign: digits, and at most one point.
 struct Short {
@@ -57,14 +50,14 @@ pub(crate) fn decimal(text: &[u8], (precision, scale): (u8, i8), exact: bool) ->
         Some(value) => value.into(),
         None => scaled(text, scale.into()).filter(|(_, is_same)| *is_same || !exact)?.0,
     };
-    (value.unsigned_abs() < POWERS.get(usize::from(precision))?.unsigned_abs()).then_some(value)
+    (value.unsigned_abs() < POWERS_OF_TEN.get(usize::from(precision))?.unsigned_abs()).then_some(value)
 }
 
 /// A [`Short`] number with at most `scale` digits after the point, times `10^scale`.
 #[inline(always)]
 fn short(text: &[u8], scale: usize) -> Option<i64> {
     let number = Short::read(text)?;
-    let value = number.digits.checked_mul(*POWERS[..=SHORT].get(scale.checked_sub(number.scale)?)? as i64)?;
+    let value = number.digits.checked_mul(*POWERS_OF_TEN[..=SHORT].get(scale.checked_sub(number.scale)?)? as i64)?;
     Some(if number.is_negative { -value } else { value })
 }
 
@@ -138,7 +131,7 @@ pub(crate) fn double(text: &[u8]) -> Option<f64> {
 #[inline(always)]
 fn short_double(text: &[u8]) -> Option<f64> {
     let number = Short::read(text).filter(|number| number.digits < 1 << f64::MANTISSA_DIGITS)?;
-    let value = number.digits as f64 / POWERS[number.scale] as i64 as f64;
+    let value = number.digits as f64 / POWERS_OF_TEN[number.scale] as i64 as f64;
     Some(if number.is_negative { -value } else { value })
 }
 

@@ -10,6 +10,7 @@ use arrow::compute::{CastOptions, cast, cast_with_options};
 use arrow::datatypes::{DataType, Date32Type, TimeUnit, TimestampMicrosecondType};
 use arrow::error::ArrowError;
 use arrow::util::display::FormatOptions;
+use stoa_functions::internal::push_hex;
 use stoa_kernels::internal::bytes::{self, Chunk};
 use stoa_kernels::internal::views::bytes_of;
 use stoa_kernels::views::INLINE;
@@ -87,10 +88,9 @@ fn strings(column: &ArrayRef) -> Result<ArrayRef, ArrowError> {
 
 fn hexadecimal(column: &ArrayRef) -> ArrayRef {
     let (mut strings, mut text) = (StringViewBuilder::with_capacity(column.len()), String::new());
-    let digit = |nibble: u8| char::from(b"0123456789abcdef"[usize::from(nibble)]);
     for value in column.as_binary_view() {
         text.clear();
-        text.extend(value.unwrap_or_default().iter().flat_map(|byte| [digit(byte >> 4), digit(byte & 15)]));
+        push_hex(value.unwrap_or_default(), false, &mut text);
         strings.append_option(value.map(|_| &text));
     }
     Arc::new(strings.finish())

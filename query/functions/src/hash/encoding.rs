@@ -37,7 +37,8 @@ impl<'a> Encoding<'a> {
     }
 }
 
-pub(super) fn push_hex(bytes: &[u8], capitals: bool, out: &mut String) {
+/// Appends two hexadecimal digits for each byte.
+pub fn push_hex(bytes: &[u8], capitals: bool, out: &mut String) {
     let digits = if capitals { b"0123456789ABCDEF" } else { b"0123456789abcdef" };
     for piece in bytes.chunks(32) {
         let mut text = [0; 64];

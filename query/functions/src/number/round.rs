@@ -76,11 +76,11 @@ fn digits(
             let (dropped, scale) = ((*scale - kept) as usize, i64::from(*scale));
             let rounded = arguments.compute::<Decimal128Type>(|row| {
                 let (number, cut) = (numbers.at(row), usize::try_from(scale.saturating_sub(digits(row))).unwrap_or(0));
-                match POWERS.get(cut) {
+                match POWERS_OF_TEN.get(cut) {
                     // Of a unit beyond all DECIMALs nothing is left.
                     None => 0,
                     Some(1) => number,
-                    Some(unit) => quotient(prepare(number, *unit), *unit).wrapping_mul(POWERS[cut - dropped]),
+                    Some(unit) => quotient(prepare(number, *unit), *unit).wrapping_mul(POWERS_OF_TEN[cut - dropped]),
                 }
             })?;
             Ok(Arc::new(rounded.as_primitive::<Decimal128Type>().clone().with_precision_and_scale(38, kept)?))
@@ -105,8 +105,8 @@ fn quotient(x: i128, unit: i128) -> i128 {
     }
 }
 
-/// Powers of ten.
-const POWERS: [i128; 39] = {
+/// The powers of ten up to the largest precision of a decimal.
+pub const POWERS_OF_TEN: [i128; 39] = {
     let mut powers = [1; 39];
     let mut at = 1;
     while at < 39 {
@@ -141,7 +141,7 @@ pub(super) fn whole(arguments: &Arguments<'_>, float: impl Fn(f64) -> f64 + Copy
     let array = arguments.array(0);
     match array.data_type() {
         DataType::Decimal128(_, scale) => {
-            let unit = POWERS[*scale as usize];
+            let unit = POWERS_OF_TEN[*scale as usize];
             let added = added(unit);
             let whole = |x: i128| {
                 let x = x.saturating_add(added);

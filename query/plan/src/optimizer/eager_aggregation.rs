@@ -112,8 +112,7 @@ impl Rule<'_> {
                 let strings = keys.filter(|key| matches!(key, Expr::Column(_, DataType::Utf8)) && key.reads_only(&fields));
                 saves_strings(costs, rows, pairs, &self.estimator.plan(other), strings)
             };
-            let saves_lookups = rows > costs.min_rewrite_input
-                && pairs * 2.0 >= rows
+            let saves_lookups = joins_many_rows(costs, rows, pairs)
                 && a_group >= costs.min_eager_fact_reduction * leaves
                 && groups <= costs.max_cached_table
                 && groups_facts_by_dimension(above, join, side);
@@ -168,7 +167,12 @@ pub(super) fn pays(costs: &CostModel, a_group: f64, leaves: f64) -> bool {
     costs.is_forced || a_group >= costs.min_eager_reduction.max(leaves)
 }
 
-/// Whether many rows make about as many pairs with another side, whose strings have many combinations and are grouped by.
+/// Whether many rows make about as many pairs, or more.
+fn joins_many_rows(costs: &CostModel, rows: f64, pairs: f64) -> bool {
+    rows > costs.min_rewrite_input && pairs * 2.0 >= rows
+}
+
+/// Whether many rows are joined with another side, whose strings have many combinations and are grouped by.
 pub(super) fn saves_strings<'k>(
     costs: &CostModel,
     rows: f64,
@@ -176,9 +180,7 @@ pub(super) fn saves_strings<'k>(
     other: &Estimate,
     strings: impl Iterator<Item = &'k Expr>,
 ) -> bool {
-    rows > costs.min_rewrite_input
-        && pairs * 2.0 >= rows
-        && strings.map(|key| other.distinct(key)).product::<f64>() > costs.max_dictionary_groups
+    joins_many_rows(costs, rows, pairs) && strings.map(|key| other.distinct(key)).product::<f64>() > costs.max_dictionary_groups
 }
 
 /// An aggregation without its input, over the columns of the join below it; the condition between them; the join.

@@ -5,28 +5,39 @@ use hashbrown::HashMap;
 use crate::functions::{Function, Volatility};
 use crate::{BinaryOp, ColumnId, DataType, Expr, Literal, UnaryOp, Value};
 
-/// The conjuncts of `expr`, in order, appended to `out`. Constant TRUE disappears.
+/// Appends the conjuncts of `expr` that `out` lacks, in order. Constant TRUE disappears.
 pub fn split_conjuncts(expr: Expr, out: &mut Vec<Expr>) {
-    match expr {
-        Expr::Binary { op: BinaryOp::And, left, right, .. } => {
-            split_conjuncts(*left, out);
-            split_conjuncts(*right, out);
-        }
-        Expr::Literal(Literal { value: Value::Bool(true), .. }) => {}
-        other => push_new(out, other),
-    }
+    into_conjuncts(expr).for_each(|conjunct| push_new(out, conjunct));
 }
 
-/// The disjuncts of `expr`, in order.
-fn disjuncts(expr: &Expr) -> Vec<&Expr> {
-    match expr {
-        Expr::Binary { op: BinaryOp::Or, left, right, .. } => {
-            let mut all = disjuncts(left);
-            all.extend(disjuncts(right));
-            all
+/// The conjuncts of `expr` other than constant TRUE, in order.
+pub fn into_conjuncts(expr: Expr) -> impl Iterator<Item = Expr> {
+    let (mut first, mut pending) = (Some(expr), vec![]);
+    std::iter::from_fn(move || {
+        loop {
+            match first.take().or_else(|| pending.pop())? {
+                Expr::Binary { op: BinaryOp::And, left, right, .. } => {
+                    first = Some(*left);
+                    pending.push(*right);
+                }
+                Expr::Literal(Literal { value: Value::Bool(true), .. }) => {}
+                other => return Some(other),
+            }
         }
-        other => vec![other],
+    })
+}
+
+/// The operands of a chain of `operator`, such as the conjuncts for AND, in order.
+#[must_use]
+pub fn operands(expr: &Expr, operator: BinaryOp) -> Vec<&Expr> {
+    let (mut found, mut pending) = (vec![], vec![expr]);
+    while let Some(next) = pending.pop() {
+        match next {
+            Expr::Binary { op, left, right, .. } if *op == operator => pending.extend([&**right, &**left]),
+            other => found.push(other),
+        }
     }
+    found
 }
 
 /// `a AND b AND ...`; `None` of nothing.
@@ -47,7 +58,7 @@ pub fn binary(op: BinaryOp, left: Expr, right: Expr) -> Expr {
 pub fn factor(conjuncts: Vec<Expr>) -> Vec<Expr> {
     let mut out = Vec::new();
     for conjunct in conjuncts {
-        let branches: Vec<Vec<Expr>> = disjuncts(&conjunct).into_iter().map(conjuncts_of).collect();
+        let branches: Vec<Vec<Expr>> = operands(&conjunct, BinaryOp::Or).into_iter().map(conjuncts_of).collect();
         let Some((first, others)) = branches.split_first() else { continue };
         let common: Vec<Expr> = first.iter().filter(|c| others.iter().all(|b| b.contains(c))).cloned().collect();
         if others.is_empty() || common.is_empty() || common.iter().any(is_volatile) {
@@ -82,7 +93,7 @@ fn push_new(out: &mut Vec<Expr>, expr: Expr) {
 /// What a disjunction implies for the columns that `own` accepts: in each branch the conjuncts over them alone. `None` if a branch
 /// has none, or if `expr` is no disjunction.
 pub fn implied(expr: &Expr, own: &dyn Fn(ColumnId) -> bool) -> Option<Expr> {
-    let branches = disjuncts(expr);
+    let branches = operands(expr, BinaryOp::Or);
     if branches.len() < 2 || is_volatile(expr) {
         return None;
     }
@@ -107,7 +118,7 @@ pub fn implied(expr: &Expr, own: &dyn Fn(ColumnId) -> bool) -> Option<Expr> {
 pub fn implied_lists(expr: &Expr) -> Vec<Expr> {
     /// Fewer branches cost no more than the lists would; those of more take too long to compare.
     const BRANCHES: std::ops::RangeInclusive<usize> = 8..=10_000;
-    if !BRANCHES.contains(&disjuncts(expr).len()) {
+    if !BRANCHES.contains(&operands(expr, BinaryOp::Or).len()) {
         return vec![];
     }
     let columns = Some(expr.columns()).filter(|columns| columns.len() > 1).unwrap_or_default();

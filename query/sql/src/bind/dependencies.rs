@@ -2,11 +2,11 @@
 
 use std::collections::HashSet;
 
+use stoa_plan::internal::into_conjuncts;
 use stoa_plan::optimizer::is_volatile;
 use stoa_plan::unnest::free_columns;
 use stoa_plan::{BinaryOp, ColumnId, Expr, Field, Join, JoinKind, Node, Plan};
 
-use super::join::conjuncts;
 use super::keys::{Purpose, comparison_key};
 
 /// Rows that agree in the first columns also agree in the second.
@@ -77,9 +77,8 @@ fn of_join(join: &Join, padded: bool) -> Vec<Dependency> {
 
 /// The operands of the equalities that a condition requires, in both orders.
 fn equalities(condition: &Expr) -> Vec<(Expr, Expr)> {
-    let (mut parts, mut pairs) = (vec![], vec![]);
-    conjuncts(condition.clone(), &mut parts);
-    for part in parts {
+    let mut pairs = vec![];
+    for part in into_conjuncts(condition.clone()) {
         if let Expr::Binary { op: BinaryOp::Eq, left, right, .. } = part {
             pairs.extend([((*left).clone(), (*right).clone()), (*right, *left)]);
         }

@@ -3,6 +3,7 @@
 use sqlparser::ast::{Expr as Ast, Ident, JoinConstraint, JoinOperator, Spanned};
 use stoa_error::Cause;
 use stoa_plan::functions::Function;
+use stoa_plan::internal::into_conjuncts;
 use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Field, Join, JoinKind, Node, Plan, Side};
 
 use super::from::Source;
@@ -136,14 +137,13 @@ impl Queries<'_, '_> {
         (condition, further): (Option<Expr>, Option<&Ast>),
         (names, common): (&[Ident], Vec<Visible>),
     ) -> Result<Source, SqlError> {
-        let mut parts = vec![];
-        condition.into_iter().for_each(|condition| conjuncts(condition, &mut parts));
+        let mut parts = Vec::from_iter(condition.into_iter().flat_map(into_conjuncts));
         if let Some(further) = further {
             let (further, waiting) = self.on(&left.columns, &right.columns, further)?;
             if !waiting.is_empty() {
                 return Err(SqlError::unsupported("a subquery in the condition of an ASOF JOIN"));
             }
-            conjuncts(further, &mut parts);
+            parts.extend(into_conjuncts(further));
         }
         if how.kind == JoinKind::Left {
             self.columns.pad(&right.plan.fields());
@@ -238,12 +238,8 @@ fn side_of(waiting: &Waiting, left: &[Field], right: &[Field]) -> Option<Side> {
 /// A join with its equalities apart from the rest of the condition.
 fn joined(kind: JoinKind, left: Plan, right: Plan, condition: Option<Expr>) -> Plan {
     let (ours, theirs) = (left.fields(), right.fields());
-    let mut parts = vec![];
-    if let Some(condition) = condition {
-        conjuncts(condition, &mut parts);
-    }
     let (mut on, mut rest) = (vec![], vec![]);
-    for part in parts {
+    for part in condition.into_iter().flat_map(into_conjuncts) {
         match pair(&part, &ours, &theirs) {
             Some(pair) => on.push(pair),
             None => rest.push(part),
@@ -252,17 +248,6 @@ fn joined(kind: JoinKind, left: Plan, right: Plan, condition: Option<Expr>) -> P
     let residual = balanced(BinaryOp::And, rest);
     let join = Join { kind, left, right, on, null_equals_null: false, residual, build: Side::Right, publishes: vec![] };
     Plan::new(Node::Join(Box::new(join)))
-}
-
-pub(super) fn conjuncts(condition: Expr, out: &mut Vec<Expr>) {
-    match condition {
-        Expr::Binary { op: BinaryOp::And, left, right, .. } => {
-            conjuncts(*left, out);
-            conjuncts(*right, out);
-        }
-        Expr::Literal(literal) if literal.value == stoa_plan::Value::Bool(true) => {}
-        other => out.push(other),
-    }
 }
 
 /// The sides of an equality of which one reads the left input alone and the other the right one.

@@ -7,6 +7,7 @@
 use sqlparser::ast::{BinaryOperator, Expr as Ast, Query, UnaryOperator};
 use stoa_plan::functions::{Function, OperatorFunction};
 use stoa_plan::internal::has_volatile_calls;
+use stoa_plan::internal::into_conjuncts;
 use stoa_plan::{
     AggregateCall, AggregateFunction as F, BinaryOp, ColumnId, DataType, Expr, Field, Join, JoinKind, Node, Plan, Side, UnaryOp,
 };
@@ -14,7 +15,6 @@ use stoa_plan::{
 use super::aggregates::normalized;
 use super::comparison::operand_pair;
 use super::expression::comparison_operator;
-use super::join::conjuncts;
 use super::keys::{Purpose, comparison_key};
 use super::literals::folded;
 use super::operators::{balanced, not};
@@ -273,8 +273,7 @@ impl Expressions<'_, '_> {
 impl Plans<'_, '_> {
     /// Joins the subqueries of a condition and keeps the rows for which it is true.
     pub(super) fn kept(&mut self, plan: Plan, condition: Expr, mut waiting: Vec<Waiting>) -> Plan {
-        let mut parts = vec![];
-        conjuncts(condition, &mut parts);
+        let mut parts = Vec::from_iter(into_conjuncts(condition));
         for at in 0..waiting.len() {
             let JoinKind::LeftMark(mark) = &waiting[at].kind else { continue };
             let mark = mark.clone();

@@ -1,12 +1,12 @@
 //! Guards: the clauses of a MERGE share their input, but an expression must not fail or take effect on the rows of another clause.
 
 use stoa_plan::barrier::may_fail;
+use stoa_plan::internal::into_conjuncts;
 use stoa_plan::unnest::free_columns;
 use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Generate, Node, Plan, UnaryOp};
 
 use crate::SqlError;
 use crate::bind::cases::chosen;
-use crate::bind::join::conjuncts;
 use crate::bind::operators::balanced;
 use crate::bind::scope::Waiting;
 use crate::bind::{Plans, Queries, boolean, column, extended, filter, integer};
@@ -154,9 +154,8 @@ impl Plans<'_, '_> {
 /// The conjuncts that can be decided before the subqueries, and the others. One that may fail stays after a subquery that precedes it.
 fn split_at_subqueries(condition: Expr, waiting: &[Waiting]) -> (Expr, Expr) {
     let results: Vec<ColumnId> = waiting.iter().flat_map(Waiting::defines).collect();
-    let (mut parts, mut before, mut after) = (vec![], vec![], vec![]);
-    conjuncts(condition, &mut parts);
-    for part in parts {
+    let (mut before, mut after) = (vec![], vec![]);
+    for part in into_conjuncts(condition) {
         let waits = part.columns().iter().any(|id| results.contains(id)) || (!after.is_empty() && may_fail(&part, &|_| true));
         if waits { &mut after } else { &mut before }.push(part);
     }
