@@ -11,6 +11,7 @@ Needs Linux; pip install duckdb pyarrow
 """
 
 import argparse
+import contextlib
 import pathlib
 import re
 import statistics
@@ -32,6 +33,10 @@ class SetUp(shapes.Stoa):
         for table, file in () if args.reuse else tables.items():
             load = f"CREATE TABLE {table} AS SELECT * FROM read_parquet('{file}'); OPTIMIZE TABLE {table}"
             subprocess.run([binary, "sql", *self.options, "--command", load], check=True, capture_output=True)
+        if self.first_run == "plan":
+            # Releases without this setting discard all plans when the catalog changes.
+            with contextlib.suppress(RuntimeError):
+                self.run("SET plan_cache = OFF; SELECT 1")
         self.run("SELECT 1")
 
     def cpu_time(self, text: str) -> float:
@@ -39,7 +44,7 @@ class SetUp(shapes.Stoa):
             self.end()
             self.run("SELECT 1")
         elif self.first_run == "plan":
-            # Plans and samples belong to one version of the catalog.
+            # Samples belong to one version of the catalog.
             self.run("CREATE OR REPLACE VIEW first_run AS SELECT 1; SELECT 1")
         assert self.process
         return cpu_time([self.process.pid], lambda: self.run(text))
