@@ -53,7 +53,7 @@ pub(super) fn compress(bytes: &[u8]) -> std::result::Result<Vec<u8>, String> {
 }
 
 /// Decompresses a zstd frame that must fill `out`.
-pub(super) fn decompress_into(frame: &[u8], out: &mut [u8]) -> std::result::Result<(), String> {
+pub(crate) fn decompress_into(frame: &[u8], out: &mut [u8]) -> std::result::Result<(), String> {
     let length = ZSTD.with_borrow_mut(|zstd| zstd.decompress_to_buffer(frame, &mut *out)).map_err(|e| format!("zstd: {e}"))?;
     if length == out.len() { Ok(()) } else { Err("decompressed length mismatch".into()) }
 }

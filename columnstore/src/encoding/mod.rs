@@ -19,7 +19,7 @@ mod code_match;
 mod code_scan;
 mod code_search;
 mod codes;
-mod compressed;
+pub(crate) mod compressed;
 mod condition;
 mod constant;
 mod deferred;

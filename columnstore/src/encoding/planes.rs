@@ -39,8 +39,9 @@ impl Planes {
     /// Fills `out` with the integers from `first` on.
     pub(super) fn read(&self, first: usize, out: &mut [u64]) {
         let range = first..first + out.len();
-        out.fill(0);
-        for plane in self.0.iter().rev() {
+        let Some((highest, lower)) = self.0.split_last() else { return out.fill(0) };
+        elementwise::update_by(out, &highest[range.clone()], |_, byte| u64::from(byte));
+        for plane in lower.iter().rev() {
             elementwise::update_by(out, &plane[range.clone()], |value, byte| value << 8 | u64::from(byte));
         }
     }

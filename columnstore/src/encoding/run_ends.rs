@@ -41,7 +41,9 @@ impl RunEnds {
         let ends = &out[..PACKED.min(self.runs - block * PACKED)];
         let (last, rows) = (ends[ends.len() - 1], self.rows as u64);
         let continues = self.packed.frames().get(block + 1).map_or(last == rows, |next| last < next.base && last < rows);
-        let is_valid = continues && ends[0] == self.packed.base(block) && ends.is_sorted_by(|a, b| a < b);
+        // Without an early exit, the loop vectorizes. Ends have 32 bits, so a wrapped difference has higher ones.
+        let steps = ends.iter().zip(&ends[1..]).fold(ends[0], |all, (a, b)| all | b.wrapping_sub(*a).wrapping_sub(1));
+        let is_valid = continues && ends[0] == self.packed.base(block) && steps >> 32 == 0;
         if is_valid { Ok(ends.len()) } else { Err(NOT_COVERED.into()) }
     }
 

@@ -3,6 +3,8 @@
 //! On disk: tag 0 and up to [`EXACT`] hashes of 8 bytes, ascending; or tag 1 and [`REGISTERS`] bytes, one register each,
 //! as one zstd frame (Flajolet et al., "HyperLogLog"; standard error 1.04/sqrt(4096) = 1.6 %).
 
+use crate::encoding::compressed::decompress_into;
+
 /// Distinct hashes that are kept exactly.
 const EXACT: usize = 96;
 /// log2 of the number of registers.
@@ -189,8 +191,9 @@ impl Sketch {
                 }
             }
             1 => {
-                let registers = zstd::bulk::decompress(rest, REGISTERS).ok()?;
-                if registers.len() != REGISTERS || registers.iter().any(|r| *r > 64) {
+                let mut registers = vec![0; REGISTERS];
+                decompress_into(rest, &mut registers).ok()?;
+                if registers.iter().fold(0, |most, rank| most.max(*rank)) > 64 {
                     return None;
                 }
                 sketch.exact = None;
