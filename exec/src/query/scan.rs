@@ -47,6 +47,8 @@ impl Executor<'_> {
         source.limit_batches(self.ctx.memory.buffer_bytes());
         if !self.row_subsets.is_empty() {
             source.restrict(&self.row_subsets);
+        } else if let Some(sampled) = source.multiples(scan) {
+            source.restrict(&sampled);
         } else if let Some(first) = self.passing.first_rows(plan) {
             source.select_first(scan, &input, &first, Effort::UNLIMITED, &self.ctx.cancel);
         }

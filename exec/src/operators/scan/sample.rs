@@ -2,11 +2,9 @@
 //!
 //! The query may never evaluate a filter for a sampled row, so a filter that fails is left out, and its error is not reported.
 
-use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
-
 use arrow::array::{Array, ArrayRef, RecordBatch};
-use arrow::row::{RowConverter, SortField};
 use hashbrown::HashMap;
+use stoa_columnstore::shard_hashes;
 use stoa_functions::budget::Budget;
 use stoa_plan::internal::{CommonValues, SampleRequest, Sampled};
 use stoa_plan::{ColumnId, DataType, Expr, ScanColumn};
@@ -95,11 +93,9 @@ fn passing(rows: &Batch, layout: &Layout, filter: &Expr, parameters: &Parameters
 }
 
 fn common_values(column: &ArrayRef, is_whole: bool) -> Option<CommonValues> {
-    let converter = RowConverter::new(vec![SortField::new(column.data_type().clone())]).ok()?;
-    let values = converter.convert_columns(std::slice::from_ref(column)).ok()?;
-    let (mut counts, hasher) = (HashMap::<u64, usize>::new(), BuildHasherDefault::<DefaultHasher>::default());
-    for (_, value) in values.iter().enumerate().filter(|(row, _)| column.is_valid(*row)) {
-        *counts.entry(hasher.hash_one(value.as_ref())).or_default() += 1;
+    let mut counts = HashMap::<u64, usize>::with_capacity(column.len());
+    for (_, hash) in shard_hashes(std::slice::from_ref(column)).into_iter().enumerate().filter(|(row, _)| column.is_valid(*row)) {
+        *counts.entry(hash).or_default() += 1;
     }
     let least = if is_whole && counts.len() <= COMMON_VALUES { 1 } else { COMMON_ROWS };
     let mut common = Vec::from_iter(counts.into_iter().filter(|(_, rows)| *rows >= least));
