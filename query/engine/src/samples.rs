@@ -29,6 +29,8 @@ pub(crate) struct SampleKey {
     pub database: String,
     pub table: String,
     pub ordinals: Vec<u32>,
+    /// The requested size.
+    pub rows: u64,
 }
 
 /// A sample with the state of its table.

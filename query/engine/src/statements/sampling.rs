@@ -1,7 +1,7 @@
 //! Draws the samples that the optimizer asks for.
 //!
 //! A sample is an ordinary query for the rows whose address is a multiple of some number. So it is uniform over segments, partitions
-//! and leaves, and reads only the pages with these rows.
+//! and leaves, and reads only the pages with these rows. A large table first gets a smaller pilot sample, which suffices for most filters.
 
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
@@ -23,6 +23,10 @@ const TIME_LIMIT: Duration = Duration::from_secs(2);
 const MIN_STEP: u64 = 11;
 /// Bounds a sample if the table has more rows than its statistics say.
 const MAX_ROWS: u64 = 4 * SAMPLE_ROWS;
+/// The rows of a pilot sample, about.
+const PILOT_ROWS: u64 = SAMPLE_ROWS / 4;
+/// With so many matches, two standard deviations are half of the estimate, which is the optimizer's tolerance.
+const PILOT_MATCHES: usize = 16;
 
 /// The samples for one run of the optimizer.
 #[derive(Default)]
@@ -40,21 +44,28 @@ impl Sampler {
     /// Answers a request from the sample of a stored table, and notes for which values of parameters the answer holds.
     pub fn answer(&self, queries: &Queries, scan: &Scan, request: &SampleRequest) -> Option<Sampled> {
         let table_rows = queries.store().row_count(&scan.table).filter(|rows| *rows > 0)?;
-        let drawn = self.drawn(queries, scan, &request.columns, table_rows);
-        let sample = drawn.as_ref().and_then(|drawn| drawn.sample.as_ref());
         let mut values = queries.recording.as_ref().map(|recording| recording.parameters.values()).unwrap_or_default();
         values.retain(|(id, _)| request.filters.iter().any(|filter| filter.has_parameter(|own| own == *id)));
         let values = stoa_exec::Parameters::from_iter(values);
-        let answer = sample.and_then(|sample| sample.answer(request, &values));
+        let ask = |rows: u64| {
+            let drawn = self.drawn(queries, scan, &request.columns, (rows, table_rows));
+            let answer = drawn.as_ref().and_then(|drawn| drawn.sample.as_ref()?.answer(request, &values));
+            (drawn, answer)
+        };
+        // Common values need all rows of a sample.
+        let pilot = (request.keys.is_empty() && table_rows > MIN_STEP * SAMPLE_ROWS).then(|| ask(PILOT_ROWS));
+        let pilot = pilot.filter(|(_, answer)| answer.as_ref().is_some_and(|answer| answer.kept >= PILOT_MATCHES));
+        let (drawn, answer) = pilot.unwrap_or_else(|| ask(SAMPLE_ROWS));
+        let sample = drawn.as_ref().and_then(|drawn| drawn.sample.as_ref());
         if !values.is_empty() {
             queries.note(|notes| notes.selectivities.push(Selectivity::of(sample, request, values)));
         }
         Some(Sampled { growth: table_rows.saturating_sub(drawn?.table_rows) as f64 / table_rows as f64, ..answer? })
     }
 
-    fn drawn(&self, queries: &Queries, scan: &Scan, columns: &[ScanColumn], table_rows: u64) -> Option<Drawn> {
+    fn drawn(&self, queries: &Queries, scan: &Scan, columns: &[ScanColumn], (rows, table_rows): (u64, u64)) -> Option<Drawn> {
         let (store, ordinals) = (queries.store(), columns.iter().map(|column| column.ordinal).collect());
-        let key = SampleKey { database: store.database_name().to_owned(), table: scan.table.clone(), ordinals };
+        let key = SampleKey { database: store.database_name().to_owned(), table: scan.table.clone(), ordinals, rows };
         let (samples, definitions) = (&store.plans().samples, store.catalog_version());
         samples.get(&key, table_rows, definitions).or_else(|| {
             let statement = queries.cx().activity.cancel();
@@ -62,7 +73,7 @@ impl Sampler {
             let left = self.deadline.get_or_init(|| Instant::now() + limit).saturating_duration_since(Instant::now());
             (!left.is_zero()).then_some(())?;
             statement.check().ok()?;
-            let sample = draw(store, scan, columns, step(table_rows), left).map(Arc::new);
+            let sample = draw(store, scan, columns, step(rows, table_rows), left).map(Arc::new);
             let mut drawn = Drawn { sample, table_rows, definitions, time: Instant::now() };
             samples.put(key, &mut drawn);
             Some(drawn)
@@ -82,9 +93,9 @@ fn draw(store: &dyn Store, scan: &Scan, columns: &[ScanColumn], step: u64, limit
 }
 
 /// The distance between the sampled rows of a table: 1 or a prime.
-fn step(table_rows: u64) -> u64 {
+fn step(rows: u64, table_rows: u64) -> u64 {
     let is_prime = |number: &u64| (2..=number.isqrt()).all(|divisor| !number.is_multiple_of(divisor));
-    let least = table_rows.div_ceil(SAMPLE_ROWS);
+    let least = table_rows.div_ceil(rows);
     if least <= 2 { 1 } else { (least.max(MIN_STEP)..2 * least.max(MIN_STEP)).find(is_prime).unwrap_or(least) }
 }
 
@@ -111,6 +122,6 @@ fn sample_query(of: &Scan, columns: &[ScanColumn], step: u64) -> Query {
 mod tests {
     #[test]
     fn steps_are_primes() {
-        assert_eq!([1, 8192, 8193, 100_000, 4_096_000].map(super::step), [1, 1, 11, 29, 1009]);
+        assert_eq!([1, 8192, 8193, 100_000, 4_096_000].map(|rows| super::step(4096, rows)), [1, 1, 11, 29, 1009]);
     }
 }
