@@ -3,6 +3,7 @@
 //! The query may never evaluate a filter for a sampled row, so a filter that fails is left out, and its error is not reported.
 
 use arrow::array::{Array, ArrayRef, RecordBatch};
+use arrow::datatypes::DataType as Arrow;
 use hashbrown::HashMap;
 use stoa_columnstore::shard_hashes;
 use stoa_functions::budget::Budget;
@@ -93,6 +94,10 @@ fn passing(rows: &Batch, layout: &Layout, filter: &Expr, parameters: &Parameters
 }
 
 fn common_values(column: &ArrayRef, is_whole: bool) -> Option<CommonValues> {
+    // Shard hashes do not tell intervals apart.
+    if matches!(column.data_type(), Arrow::Interval(_)) {
+        return None;
+    }
     let mut counts = HashMap::<u64, usize>::with_capacity(column.len());
     for (_, hash) in shard_hashes(std::slice::from_ref(column)).into_iter().enumerate().filter(|(row, _)| column.is_valid(*row)) {
         *counts.entry(hash).or_default() += 1;
@@ -106,4 +111,20 @@ fn common_values(column: &ArrayRef, is_whole: bool) -> Option<CommonValues> {
     let rest = column.len() - column.null_count() - common.iter().map(|(_, rows)| rows).sum::<usize>();
     let values = common.iter().map(|(hash, rows)| (*hash, share(*rows)));
     (!common.is_empty()).then(|| CommonValues { values: values.collect(), rest: share(rest) })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use arrow::array::IntervalMonthDayNanoArray;
+    use arrow::datatypes::IntervalMonthDayNano;
+
+    use super::*;
+
+    #[test]
+    fn distinct_intervals_have_no_common_value() {
+        let days = IntervalMonthDayNanoArray::from_iter_values((0..1000).map(|day| IntervalMonthDayNano::new(0, day, 0)));
+        assert!(common_values(&(Arc::new(days) as ArrayRef), false).is_none());
+    }
 }

@@ -54,8 +54,11 @@ impl Sampler {
         };
         // Common values need all rows of a sample.
         let pilot = (request.keys.is_empty() && table_rows > MIN_STEP * SAMPLE_ROWS).then(|| ask(PILOT_ROWS));
-        let pilot = pilot.filter(|(_, answer)| answer.as_ref().is_some_and(|answer| answer.kept >= PILOT_MATCHES));
-        let (drawn, answer) = pilot.unwrap_or_else(|| ask(SAMPLE_ROWS));
+        let (drawn, answer) = match pilot {
+            Some((drawn, Some(answer))) if answer.kept >= PILOT_MATCHES => (drawn, Some(answer)),
+            Some(pilot) => Some(ask(SAMPLE_ROWS)).filter(|(_, answer)| answer.is_some()).unwrap_or(pilot),
+            None => ask(SAMPLE_ROWS),
+        };
         let sample = drawn.as_ref().and_then(|drawn| drawn.sample.as_ref());
         if !values.is_empty() {
             queries.note(|notes| notes.selectivities.push(Selectivity::of(sample, request, values)));
