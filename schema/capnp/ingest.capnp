@@ -12,6 +12,7 @@ struct Task {
   slices @7 :List(Slice);
   batchId @8 :UInt64;
   dialect @9 :UInt8;         # the flags of the assignment cast; other than 0 needs feature level 2
+  root @10 :List(Text);      # the path of the records in a JSON document
 }
 
 struct Property {
@@ -79,13 +80,44 @@ struct Slice {
       name @0 :Text;
       size @1 :UInt64;
       version @2 :Text;      # its ETag or modification time
+      inode @7 :UInt64;      # 0: any
+      start @8 :FilePosition;
+      isIncomplete @9 :Bool; # its end does not end a record
     }
     offsets :group {
       partition @3 :Int32;
       start @4 :Int64;
       end @5 :Int64;         # exclusive
       maxBytes @6 :UInt64;
+      leaderEpoch @10 :Int32 = -1;   # of the last message before `start`; -1: unknown
     }
+  }
+}
+
+# The consumed part of a file.
+struct FilePosition {
+  bytes @0 :UInt64;
+  edges @1 :Edges;           # optional
+  isSummed @2 :Bool;
+  whole @3 :UInt32;          # if `isSummed`, the CRC-32 of the bytes
+  resume :union {
+    at @4 :Void;             # `text`, `lines` and `state`
+    afterLoaded @5 :Void;
+    afterSkipped @6 :Void;
+  }
+  text @7 :UInt64;           # bytes of decompressed UTF-8
+  lines @8 :UInt64;
+  state :union {
+    records @9 :Void;
+    ignoring @10 :UInt64;
+    inArray @11 :Void;
+    unterminated @12 :Void;
+  }
+
+  struct Edges {
+    headBytes @0 :UInt32;
+    head @1 :UInt64;
+    tail @2 :UInt64;
   }
 }
 
@@ -105,6 +137,7 @@ struct Outcome {
 struct Report {
   slices @0 :List(SliceProgress);   # one for each slice of the task
   rejected @1 :List(Rejected);
+  notices @2 :List(Text);
 }
 
 struct SliceProgress {
@@ -113,6 +146,8 @@ struct SliceProgress {
   rows @2 :UInt64;
   filtered @3 :UInt64;
   tombstones @4 :UInt64;
+  end @5 :FilePosition;      # optional
+  leaderEpoch @6 :Int32 = -1;
 }
 
 enum RejectKind {

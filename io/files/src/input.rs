@@ -15,6 +15,8 @@ use crate::{Cancel, Error, Format, Options, Result, arrow_file, delimited, paste
 
 /// Bytes by which a format is known.
 const MAGIC: usize = 64 * 1024;
+const GZIP: &[u8] = b"\x1f\x8b";
+const ZSTD: &[u8] = b"\x28\xb5\x2f\xfd";
 /// Bytes of text that are looked at before any row is read.
 const HEAD: usize = 1 << 20;
 /// Places behind the head at which a large file is looked at too.
@@ -184,7 +186,27 @@ fn content(input: Box<dyn Read + Send>, path: &Path, options: &Options, stored: 
 /// # Errors
 /// If it cannot be read, or has a known binary format.
 pub fn text_stream(input: Box<dyn Read + Send>, options: &Options) -> io::Result<Box<dyn Read + Send>> {
-    let Decompressed { mut magic, rest, .. } = decompress(input, &options.cancel)?;
+    open_text(input, options).map(|(text, _)| text)
+}
+
+/// How a file stores its text.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TextStorage {
+    /// As UTF-8, after a byte order mark of so many bytes.
+    Plain(u64),
+    /// In another encoding.
+    Encoded,
+    /// Compressed, in any encoding.
+    Compressed,
+}
+
+/// As [`text_stream`], and how the text is stored.
+///
+/// # Errors
+/// As [`text_stream`].
+pub fn open_text(input: Box<dyn Read + Send>, options: &Options) -> io::Result<(Box<dyn Read + Send>, TextStorage)> {
+    let Decompressed { mut magic, rest, layers } = decompress(input, &options.cancel)?;
+    let stored = |uncompressed| if layers > 0 { TextStorage::Compressed } else { uncompressed };
     let binary: [(&[u8], &str); 3] =
         [(b"PAR1", "a Parquet file"), (workbook::MAGIC, "a ZIP archive"), (arrow_file::MAGIC, "an Arrow file")];
     if let Some((_, what)) = OTHERS.iter().chain(&binary).find(|(begin, _)| magic.starts_with(begin) && magic.contains(&0)) {
@@ -193,12 +215,25 @@ pub fn text_stream(input: Box<dyn Read + Send>, options: &Options) -> io::Result
     }
     let detected = wide(&magic).filter(|_| !options.mysql_fields || Encoding::for_bom(&magic).is_some());
     if let Some(encoding) = options.encoding.or(detected).filter(|encoding| *encoding != UTF_8) {
-        return Ok(Box::new(Decoded::new(Cursor::new(magic).chain(rest), encoding)));
+        return Ok((Box::new(Decoded::new(Cursor::new(magic).chain(rest), encoding)), stored(TextStorage::Encoded)));
     }
-    if magic.starts_with(b"\xef\xbb\xbf") {
-        magic.drain(..3);
-    }
-    Ok(Box::new(Cursor::new(magic).chain(rest)))
+    let mark = if magic.starts_with(b"\xef\xbb\xbf") { 3 } else { 0 };
+    magic.drain(..mark);
+    Ok((Box::new(Cursor::new(magic).chain(rest)), stored(TextStorage::Plain(mark as u64))))
+}
+
+/// Whether a file that starts with these bytes is compressed.
+#[must_use]
+pub fn is_compressed(head: &[u8]) -> bool {
+    head.starts_with(GZIP) || head.starts_with(ZSTD)
+}
+
+/// The bytes of a file without its layers of compression.
+///
+/// # Errors
+/// If its start cannot be read or decompressed.
+pub fn decompressed(input: Box<dyn Read + Send>, cancel: &Cancel) -> io::Result<impl Read + use<>> {
+    decompress(input, cancel).map(|Decompressed { magic, rest, .. }| Cursor::new(magic).chain(rest))
 }
 
 /// A file without its layers of compression.
@@ -214,8 +249,8 @@ fn decompress(mut rest: Box<dyn Read + Send>, cancel: &Cancel) -> io::Result<Dec
         let mut magic = vec![0; MAGIC];
         let length = fill(&mut rest, &mut magic)?;
         magic.truncate(length);
-        let (gzip, zstd) = (magic.starts_with(b"\x1f\x8b"), magic.starts_with(b"\x28\xb5\x2f\xfd"));
-        if !gzip && !zstd {
+        let gzip = magic.starts_with(GZIP);
+        if !is_compressed(&magic) {
             return Ok(Decompressed { magic, rest, layers });
         }
         let input = cancel.reader(Cursor::new(magic).chain(rest));

@@ -6,6 +6,7 @@ use stoa_functions::internal::CastRules;
 
 use crate::Column;
 use crate::decode::reason;
+pub use crate::input::{TextStorage, decompressed, is_compressed, open_text};
 pub use crate::interchange::{assign, export_instants};
 pub use crate::pushdown::{Pruning, keeps_order};
 use crate::values::{Forms, Texts};

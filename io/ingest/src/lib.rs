@@ -6,19 +6,24 @@
 #![forbid(unsafe_code)]
 
 pub mod codec;
+mod compat;
 mod error;
 pub mod format;
 #[doc(hidden)]
 pub mod internal;
+mod position;
 mod reader;
+mod sequential;
 mod slice;
 pub mod source;
 mod spec;
 mod task;
 mod transform;
 
+pub use compat::readers::{BatchReader, SliceReader};
+pub use compat::types::{Report, Slice, SliceProgress, Task};
 pub use error::{Error, Result};
-pub use reader::{BatchReader, Rejects, RowSink, SliceReader, SpooledRejects};
-pub use slice::{FileVersion, OffsetRange, Origin, RejectKind, Rejected, Report, Slice, SliceProgress};
+pub use reader::{Rejects, RowSink, SpooledRejects};
+pub use slice::{FileVersion, OffsetRange, Origin, RejectKind, Rejected};
 pub use spec::{FieldSpec, FormatSpec, Properties, SkipErrors, SourceSpec};
-pub use task::{CheckSpec, ComputedValue, Task, TransformSpec};
+pub use task::{CheckSpec, ComputedValue, TransformSpec};

@@ -3,13 +3,42 @@
 use std::fmt;
 use std::ops::Range;
 
+use crate::position::FilePosition;
+
 /// A part of a batch that one reader reads in order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Slice {
-    /// A whole file.
-    File(FileVersion),
-    /// Messages of one Kafka partition.
-    Offsets(OffsetRange),
+    /// The unread part of a file.
+    File(FileSlice),
+    /// Messages of one Kafka partition, and the leader epoch of the message before them, if it is known.
+    Offsets(OffsetRange, Option<i32>),
+}
+
+/// The records of a file from a position up to its listed size.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FileSlice {
+    /// The file.
+    pub file: FileVersion,
+    /// The inode number that the name must still have.
+    pub inode: Option<u64>,
+    /// The part that was read before.
+    pub start: FilePosition,
+    /// No writer is expected to continue, so the end of the file also ends a record.
+    pub is_complete: bool,
+}
+
+impl FileSlice {
+    /// All of a complete file.
+    #[must_use]
+    pub fn whole(file: FileVersion) -> FileSlice {
+        FileSlice { file, inode: None, start: FilePosition::default(), is_complete: true }
+    }
+
+    /// Its size in bytes.
+    #[must_use]
+    pub fn bytes(&self) -> u64 {
+        self.file.size.saturating_sub(self.start.prefix.bytes)
+    }
 }
 
 /// A file as it was listed.
@@ -109,6 +138,10 @@ pub struct SliceProgress {
     pub filtered: u64,
     /// Messages without a value.
     pub tombstones: u64,
+    /// The position after the consumed part of a file; `None` if it has no complete record yet, or was rejected.
+    pub end: Option<FilePosition>,
+    /// The leader epoch of the last consumed message, if there was one and the broker reports it.
+    pub epoch: Option<i32>,
 }
 
 /// The result of reading slices.
@@ -118,4 +151,6 @@ pub struct Report {
     pub slices: Vec<SliceProgress>,
     /// The skipped records.
     pub rejected: Vec<Rejected>,
+    /// Warnings that reject nothing, such as a field without a column. A pipeline reports each text once.
+    pub notices: Vec<String>,
 }

@@ -1,8 +1,10 @@
 //! The description of a batch, which a session runs itself or divides among the leaves.
 
+use stoa_functions::internal::CastDialect;
 use stoa_plan::{DataType, Query};
 
-use crate::{FormatSpec, SkipErrors, Slice, SourceSpec};
+use crate::internal::Slice;
+use crate::{FormatSpec, SkipErrors, SourceSpec};
 
 /// Everything that a reader needs apart from the definition of the target table.
 #[derive(Clone, Debug, PartialEq)]
@@ -11,6 +13,8 @@ pub struct Task {
     pub source: SourceSpec,
     /// How records become fields.
     pub format: FormatSpec,
+    /// The member names that lead to the array of records in each JSON document; empty if the documents are the records.
+    pub root: Vec<String>,
     /// How fields become rows.
     pub transform: TransformSpec,
     /// The errors that reject only their record.
@@ -19,6 +23,8 @@ pub struct Task {
     pub slices: Vec<Slice>,
     /// The value of `pipeline_batch_id()`.
     pub batch_id: u64,
+    /// The dialect of the assignment cast.
+    pub dialect: CastDialect,
 }
 
 /// Computes rows from fields. The values of a record are numbered *slots*: its fields, the name of its file, the batch ID, and then

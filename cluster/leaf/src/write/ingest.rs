@@ -5,10 +5,8 @@
 use std::sync::Arc;
 
 use stoa_exec::row_bytes;
-use stoa_ingest::codec::encode_outcome;
-use stoa_ingest::internal::decode_in_dialect;
+use stoa_ingest::internal::{BatchReader, Report, decode_task, encode_outcome};
 use stoa_ingest::source::SourceAccess;
-use stoa_ingest::{BatchReader, Report};
 use stoa_plan::write::WriteKind;
 use stoa_rpc::{Failure, FailureKind, Result};
 
@@ -47,8 +45,8 @@ fn run(
         return Err(Failure::new(FailureKind::Fatal, format!("step {step} of the write operator takes no new rows")));
     }
     let _scope = workers.task().enter();
-    let open = |(task, dialect)| BatchReader::in_dialect(task, dialect, write.def(), access, write.context(), workers.threads());
-    let mut reader = match decode_in_dialect(task).and_then(open) {
+    let open = |task| BatchReader::new(task, write.def(), access, write.context(), workers.threads());
+    let mut reader = match decode_task(task).and_then(open) {
         Ok(reader) => reader,
         Err(error) => return Ok(Err(error)),
     };

@@ -2,7 +2,8 @@
 //!
 //! Decoding checks the structure of a message. The reader checks ordinals, slots and types against its table.
 
-mod outcome;
+pub(crate) mod outcome;
+mod position;
 pub(crate) mod task;
 #[cfg(test)]
 mod tests;
@@ -11,9 +12,7 @@ use capnp::message::Reader;
 use capnp::serialize::{self, OwnedSegments};
 use stoa_schema::limits::{MAX_PLAN_BYTES, plan_reader_options};
 
-pub use outcome::{decode_outcome, encode_outcome};
-pub use task::{decode_task, encode_task};
-
+pub use crate::compat::codec::{decode_outcome, decode_task, encode_outcome, encode_task};
 use crate::{Error, Result};
 
 /// The size limit of a message.

@@ -3,8 +3,10 @@
 use capnp::{message, serialize};
 use stoa_schema::ingest_capnp::{self as wire, outcome};
 
+use super::position::{read_position, write_position};
 use super::{MAX_BYTES, decode, optional_text, text};
-use crate::{Error, Origin, RejectKind, Rejected, Report, Result, Slice, SliceProgress};
+use crate::internal::{Report, Slice, SliceProgress};
+use crate::{Error, Origin, RejectKind, Rejected, Result};
 
 /// Encodes an outcome. One that is too large for a message becomes [`Error::Memory`].
 #[must_use]
@@ -59,29 +61,45 @@ fn write_report(report: &Report, mut to: wire::report::Builder<'_>) {
         to.set_rows(progress.rows);
         to.set_filtered(progress.filtered);
         to.set_tombstones(progress.tombstones);
+        to.set_leader_epoch(progress.epoch.unwrap_or(-1));
+        if let Some(end) = &progress.end {
+            write_position(end, to.init_end());
+        }
     }
+    let mut notices = to.reborrow().init_notices(report.notices.len() as u32);
+    (0..).zip(&report.notices).for_each(|(at, notice)| notices.set(at, notice));
     let mut list = to.init_rejected(report.rejected.len() as u32);
     for (at, rejected) in (0..).zip(&report.rejected) {
         write_rejected(rejected, list.reborrow().get(at));
     }
 }
 
-fn read_report(from: wire::report::Reader<'_>, slices: &[Slice]) -> capnp::Result<Report> {
-    let progress = Vec::from_iter(from.get_slices()?.iter().map(|from| SliceProgress {
+fn read_progress(from: wire::slice_progress::Reader<'_>) -> capnp::Result<SliceProgress> {
+    Ok(SliceProgress {
         next_offset: from.get_next_offset(),
         bytes: from.get_bytes(),
         rows: from.get_rows(),
         filtered: from.get_filtered(),
         tombstones: from.get_tombstones(),
-    }));
+        epoch: Some(from.get_leader_epoch()).filter(|epoch| *epoch >= 0),
+        end: from.has_end().then(|| read_position(from.get_end()?)).transpose()?,
+    })
+}
+
+fn read_report(from: wire::report::Reader<'_>, slices: &[Slice]) -> capnp::Result<Report> {
+    let progress = from.get_slices()?.iter().map(read_progress).collect::<capnp::Result<Vec<_>>>()?;
     let is_within = |(slice, progress): (&Slice, &SliceProgress)| match slice {
-        Slice::File(_) => true,
-        Slice::Offsets(range) => (range.offsets.start..=range.offsets.end).contains(&progress.next_offset),
+        Slice::File(slice) => progress.end.is_none_or(|end| end.prefix.bytes <= slice.file.size),
+        Slice::Offsets(range, _) => (range.offsets.start..=range.offsets.end).contains(&progress.next_offset),
     };
     if progress.len() != slices.len() || !slices.iter().zip(&progress).all(is_within) {
         return Err(capnp::Error::failed("a report does not match its slices".into()));
     }
-    Ok(Report { slices: progress, rejected: from.get_rejected()?.iter().map(read_rejected).collect::<capnp::Result<_>>()? })
+    Ok(Report {
+        slices: progress,
+        notices: from.get_notices()?.iter().map(text).collect::<capnp::Result<_>>()?,
+        rejected: from.get_rejected()?.iter().map(read_rejected).collect::<capnp::Result<_>>()?,
+    })
 }
 
 fn write_rejected(rejected: &Rejected, mut to: wire::rejected::Builder<'_>) {

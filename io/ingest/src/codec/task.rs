@@ -5,10 +5,12 @@ use stoa_functions::internal::CastDialect;
 use stoa_plan::pipeline::{RecordFormat, SourceKind};
 use stoa_schema::ingest_capnp as wire;
 
+use super::position::{read_position, write_position};
 use super::{MAX_BYTES, decode, optional_text, text};
+use crate::internal::{FileSlice, Slice, Task};
 use crate::{
-    CheckSpec, ComputedValue, Error, FieldSpec, FileVersion, FormatSpec, OffsetRange, Properties, Result, SkipErrors, Slice,
-    SourceSpec, Task, TransformSpec,
+    CheckSpec, ComputedValue, Error, FieldSpec, FileVersion, FormatSpec, OffsetRange, Properties, Result, SkipErrors, SourceSpec,
+    TransformSpec,
 };
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
@@ -18,18 +20,8 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 /// # Errors
 /// If an expression or the message exceeds the limits of the protocol.
 pub fn encode_task(task: &Task, slices: &[Slice]) -> Result<Vec<u8>> {
-    encode_in_dialect(task, CastDialect::default(), slices)
-}
-
-/// As [`encode_task`], with the dialect of its casts.
-///
-/// # Errors
-/// As [`encode_task`].
-pub fn encode_in_dialect(task: &Task, dialect: CastDialect, slices: &[Slice]) -> Result<Vec<u8>> {
     let mut message = message::Builder::new_default();
-    let mut root: wire::task::Builder<'_> = message.init_root();
-    root.set_dialect(dialect.encode());
-    write_task(task, slices, root).map_err(|error| Error::Invalid(error.to_string()))?;
+    write_task(task, slices, message.init_root()).map_err(|error| Error::Invalid(error.to_string()))?;
     let bytes = serialize::write_message_to_words(&message);
     if bytes.len() > MAX_BYTES {
         return Err(Error::Invalid("the list of slices is too large for one message".into()));
@@ -42,20 +34,7 @@ pub fn encode_in_dialect(task: &Task, dialect: CastDialect, slices: &[Slice]) ->
 /// # Errors
 /// If the message is malformed, or comes from another release.
 pub fn decode_task(bytes: &[u8]) -> Result<Task> {
-    decode_in_dialect(bytes).map(|(task, _)| task)
-}
-
-/// As [`decode_task`], with the dialect of its casts.
-///
-/// # Errors
-/// As [`decode_task`].
-pub fn decode_in_dialect(bytes: &[u8]) -> Result<(Task, CastDialect)> {
-    decode(bytes, |message| {
-        let root: wire::task::Reader<'_> = message.get_root()?;
-        let dialect =
-            CastDialect::decode(root.get_dialect()).ok_or_else(|| capnp::Error::failed("its dialect is unknown".into()))?;
-        Ok((read_task(root)?, dialect))
-    })
+    decode(bytes, |message| read_task(message.get_root()?))
 }
 
 fn write_task(task: &Task, slices: &[Slice], mut to: wire::task::Builder<'_>) -> capnp::Result<()> {
@@ -67,6 +46,8 @@ fn write_task(task: &Task, slices: &[Slice], mut to: wire::task::Builder<'_>) ->
     to.set_skips_constraint(task.skip.constraint);
     to.set_skips_duplicate_key(task.skip.duplicate_key);
     to.set_batch_id(task.batch_id);
+    to.set_dialect(task.dialect.encode());
+    to.set_root(&task.root[..])?;
     let mut list = to.init_slices(slices.len() as u32);
     for (at, slice) in (0..).zip(slices) {
         write_slice(slice, list.reborrow().get(at));
@@ -89,6 +70,8 @@ fn read_task(from: wire::task::Reader<'_>) -> capnp::Result<Task> {
         },
         slices: from.get_slices()?.iter().map(|slice| read_slice(slice, source.kind)).collect::<capnp::Result<_>>()?,
         batch_id: from.get_batch_id(),
+        dialect: CastDialect::decode(from.get_dialect()).ok_or_else(|| capnp::Error::failed("its dialect is unknown".into()))?,
+        root: from.get_root()?.iter().map(text).collect::<capnp::Result<_>>()?,
         source,
     })
 }
@@ -219,14 +202,18 @@ fn read_transform(from: wire::transform::Reader<'_>) -> capnp::Result<TransformS
 
 fn write_slice(slice: &Slice, to: wire::slice::Builder<'_>) {
     match slice {
-        Slice::File(file) => {
+        Slice::File(FileSlice { file, inode, start, is_complete }) => {
             let mut to = to.init_file();
             to.set_name(&file.name);
             to.set_size(file.size);
             to.set_version(&file.version);
+            to.set_inode(inode.unwrap_or(0));
+            to.set_is_incomplete(!is_complete);
+            write_position(start, to.init_start());
         }
-        Slice::Offsets(range) => {
+        Slice::Offsets(range, epoch) => {
             let mut to = to.init_offsets();
+            to.set_leader_epoch(epoch.unwrap_or(-1));
             to.set_partition(range.partition);
             to.set_start(range.offsets.start);
             to.set_end(range.offsets.end);
@@ -237,10 +224,11 @@ fn write_slice(slice: &Slice, to: wire::slice::Builder<'_>) {
 
 fn read_slice(from: wire::slice::Reader<'_>, source: SourceKind) -> capnp::Result<Slice> {
     match (from.which()?, source) {
-        (wire::slice::File(file), SourceKind::Fs | SourceKind::S3) => Ok(Slice::File(FileVersion {
-            name: text(file.get_name())?,
-            size: file.get_size(),
-            version: text(file.get_version())?,
+        (wire::slice::File(file), SourceKind::Fs | SourceKind::S3) => Ok(Slice::File(FileSlice {
+            file: FileVersion { name: text(file.get_name())?, size: file.get_size(), version: text(file.get_version())? },
+            inode: Some(file.get_inode()).filter(|inode| *inode != 0),
+            start: read_position(file.get_start()?)?,
+            is_complete: !file.get_is_incomplete(),
         })),
         (wire::slice::Offsets(range), SourceKind::Kafka) => {
             let (partition, offsets) = (range.get_partition(), range.get_start()..range.get_end());
@@ -248,7 +236,8 @@ fn read_slice(from: wire::slice::Reader<'_>, source: SourceKind) -> capnp::Resul
             if partition < 0 || offsets.start < 0 || offsets.end < offsets.start {
                 return Err(capnp::Error::failed(format!("invalid offsets {offsets:?} of partition {partition}")));
             }
-            Ok(Slice::Offsets(OffsetRange { partition, offsets, max_bytes: range.get_max_bytes() }))
+            let epoch = Some(range.get_leader_epoch()).filter(|epoch| *epoch >= 0);
+            Ok(Slice::Offsets(OffsetRange { partition, offsets, max_bytes: range.get_max_bytes() }, epoch))
         }
         _ => Err(capnp::Error::failed("a slice does not match its source".into())),
     }

@@ -9,8 +9,10 @@ use parking_lot::Mutex;
 
 use super::fields::Fields;
 use super::input::unreadable;
+use super::part::Part;
 use super::text::{Chunk, Cursor, MAX_RECORD, State, TextFormat};
 use super::{Misfit, RecordSink};
+use crate::position::RecordPosition;
 use crate::{Error, Origin, Result};
 
 /// Bytes of a block. Unit tests use tiny blocks, so that boundaries fall everywhere.
@@ -51,8 +53,7 @@ struct Unread {
 /// The position after the delivered records.
 #[derive(Default)]
 struct Delivered {
-    lines: u64,
-    state: State,
+    next: RecordPosition,
     /// The start of an incomplete record.
     carried: Vec<u8>,
     /// The length that `carried` must reach before the next attempt, which keeps the time for a long record linear.
@@ -63,22 +64,25 @@ struct Delivered {
 pub(super) struct TextFile<'a, F> {
     format: &'a F,
     fields: &'a Fields,
-    name: &'a str,
+    part: Part<'a>,
     /// Empty chunks, whose buffers are reused.
     spare: Mutex<Vec<Chunk>>,
 }
 
 impl<'a, F: TextFormat> TextFile<'a, F> {
-    pub fn new(format: &'a F, fields: &'a Fields, name: &'a str) -> Self {
-        TextFile { format, fields, name, spare: Mutex::default() }
+    pub fn new(format: &'a F, fields: &'a Fields, part: Part<'a>) -> Self {
+        TextFile { format, fields, part, spare: Mutex::default() }
     }
 
-    pub fn read(&self, input: Box<dyn Read + Send>, threads: usize, sink: &mut dyn RecordSink) -> Result<()> {
-        let mut delivered = Delivered { state: self.format.start(), ..Delivered::default() };
+    /// Returns the position after the last complete record.
+    pub fn read(&self, input: Box<dyn Read + Send>, threads: usize, sink: &mut dyn RecordSink) -> Result<RecordPosition> {
+        let from = self.part.from;
+        let next = if from.text == 0 { RecordPosition { state: self.format.start(), ..from } } else { from };
+        let mut delivered = Delivered { next, ..Delivered::default() };
         let mut unread = Unread { input, buffered: vec![], start: None, is_done: false };
         let first = self.next_block(&mut unread)?;
         if first.is_last {
-            return self.deliver(first, None, &mut delivered, sink);
+            return self.deliver(first, None, &mut delivered, sink).map(|()| delivered.next);
         }
         let (unread, task, workers) = (&Mutex::new(unread), &stoa_scheduler::Task::current(), threads.max(1));
         std::thread::scope(|scope| {
@@ -93,10 +97,10 @@ impl<'a, F: TextFormat> TextFile<'a, F> {
                 let is_last = block.is_last;
                 self.deliver(block, decoded, &mut delivered, sink)?;
                 if is_last {
-                    return Ok(());
+                    return Ok(delivered.next);
                 }
             }
-            Err(Error::Invalid(format!("file '{}': decoding stopped at line {}", self.name, delivered.lines + 1)))
+            Err(Error::Invalid(format!("file '{}': decoding stopped at line {}", self.part.name, delivered.next.lines + 1)))
         })
     }
 
@@ -124,7 +128,7 @@ impl<'a, F: TextFormat> TextFile<'a, F> {
         text.reserve(BLOCK);
         unread.is_done = true;
         let read =
-            (&mut unread.input).take(BLOCK as u64).read_to_end(&mut text).map_err(|error| unreadable(self.name, &error))?;
+            (&mut unread.input).take(BLOCK as u64).read_to_end(&mut text).map_err(|error| unreadable(self.part.name, &error))?;
         unread.is_done = read < BLOCK;
         if !unread.is_done
             && let Some((end, state)) = self.format.boundary(&text).filter(|(end, _)| text.len() - end < BLOCK)
@@ -137,15 +141,15 @@ impl<'a, F: TextFormat> TextFile<'a, F> {
     fn decode(&self, text: &[u8], is_last: bool, state: State) -> Result<Decoded> {
         let mut chunk = self.spare.lock().pop().unwrap_or_default();
         let mut end = Cursor { state, ..Cursor::default() };
-        self.format.split(self.fields, text, is_last, &mut end, &mut chunk);
+        self.format.split(self.fields, text, is_last && self.part.is_complete, &mut end, &mut chunk);
         Ok(Decoded { converted: chunk.convert(self.format, self.fields)?, chunk, end })
     }
 
     fn deliver(&self, block: Block, guess: Option<Decoded>, delivered: &mut Delivered, sink: &mut dyn RecordSink) -> Result<()> {
         let Block { mut text, start, is_last } = block;
-        let mut guess = guess.filter(|_| delivered.carried.is_empty() && start == Some(delivered.state));
+        let mut guess = guess.filter(|_| delivered.carried.is_empty() && start == Some(delivered.next.state));
         if !delivered.carried.is_empty() {
-            let full = |_| Error::Memory(format!("file '{}': a record does not fit in memory", self.name));
+            let full = |_| Error::Memory(format!("file '{}': a record does not fit in memory", self.part.name));
             delivered.carried.try_reserve(text.len()).map_err(full)?;
             delivered.carried.extend_from_slice(&text);
             if delivered.carried.len() < delivered.needed && !is_last {
@@ -157,18 +161,20 @@ impl<'a, F: TextFormat> TextFile<'a, F> {
         while has_more {
             let Decoded { mut chunk, converted, end } = match guess.take() {
                 Some(decoded) => decoded,
-                None => self.decode(&text[at..], is_last, delivered.state)?,
+                None => self.decode(&text[at..], is_last, delivered.next.state)?,
             };
             has_more = chunk.is_full();
-            let (name, first) = (self.name, delivered.lines + 1);
+            let (name, first) = (self.part.name, delivered.next.lines + 1);
             chunk.deliver(converted, &|line| Origin::File { name: name.to_owned(), line: Some(first + line) }, sink)?;
             self.spare.lock().push(chunk);
-            (at, delivered.lines, delivered.state) = (at + end.at, delivered.lines + end.line, end.state);
+            let RecordPosition { text, lines, .. } = delivered.next;
+            delivered.next = RecordPosition { text: text + end.at as u64, lines: lines + end.line, state: end.state };
+            at += end.at;
         }
         text.drain(..at);
         if text.len() > MAX_RECORD {
-            let reason = format!("the record at line {} is larger than {} MiB", delivered.lines + 1, MAX_RECORD >> 20);
-            return Err(unreadable(self.name, &reason));
+            let reason = format!("the record at line {} is larger than {} MiB", delivered.next.lines + 1, MAX_RECORD >> 20);
+            return Err(unreadable(self.part.name, &reason));
         }
         (delivered.needed, delivered.carried) = ((2 * text.len()).min(MAX_RECORD + 1), text);
         Ok(())

@@ -1,12 +1,8 @@
 //! The entry point for all formats, which also tells a damaged file from a failure of its source.
 
-use std::io::{Cursor, Read};
-use std::sync::Arc;
-
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use stoa_columnstore::TableDef;
-use stoa_files::decode::text_stream;
 use stoa_files::{Cancel, Options};
 use stoa_functions::internal::CastDialect;
 use stoa_plan::pipeline::{RecordFormat, SourceKind};
@@ -18,12 +14,13 @@ use super::fields::Fields;
 use super::input::{Input, unreadable};
 use super::json::Json;
 use super::mapping::Mapper;
+use super::part::{OpenText, Part};
 use super::{FileInput, Locate, Messages, Misfit, RecordSink, parquet, text};
+use crate::internal::FileSlice;
+use crate::position::{RecordPosition, Resume, Stop};
+use crate::sequential::Sequential;
 use crate::source::SourceAccess;
-use crate::{Error, FormatSpec, Origin, Rejected, Result, SourceSpec};
-
-/// The longest CSV header.
-const HEADER_BYTES: u64 = 256 << 10;
+use crate::{Error, FileVersion, FormatSpec, Origin, Rejected, Result, SourceSpec};
 
 enum Format {
     Csv(Box<Csv>),
@@ -58,7 +55,26 @@ impl Decoder {
         Decoder::in_dialect(spec, CastDialect::default(), def, source, access, cancel)
     }
 
-    pub(crate) fn in_dialect(
+    pub(crate) fn of_task(
+        task: &crate::internal::Task,
+        def: &TableDef,
+        access: &SourceAccess,
+        ctx: &stoa_exec::QueryContext,
+    ) -> Result<Decoder> {
+        Decoder::in_dialect(&task.format, task.dialect, def, &task.source, access, &Cancel(ctx.cancel.flag().clone()))
+    }
+
+    /// The most threads that may decode files at once.
+    pub(crate) fn max_threads(ctx: &stoa_exec::QueryContext) -> usize {
+        (ctx.memory.limit() / (32 << 20)).max(1)
+    }
+
+    /// The warnings about what was decoded so far.
+    pub(crate) fn notices(&self) -> Vec<String> {
+        vec![]
+    }
+
+    fn in_dialect(
         spec: &FormatSpec,
         dialect: CastDialect,
         def: &TableDef,
@@ -93,38 +109,75 @@ impl Decoder {
     /// # Errors
     /// If the source or the sink fails, or the file proves to be damaged after the sink has received a part of it.
     pub fn read_file(&self, input: FileInput, name: &str, threads: usize, sink: &mut dyn RecordSink) -> Result<()> {
-        if input.size() == 0 {
-            return Ok(());
-        }
-        let input = Input::new(input, name, &self.cancel);
-        let mut sink = Guarded { sink, input: &input, is_used: false };
-        let result = self.decode_file(&input, name, threads, &mut sink);
+        let slice = FileSlice::whole(FileVersion { name: name.to_owned(), size: input.size(), version: String::new() });
+        self.read_slice(input, &slice, threads, sink).map(drop)
+    }
+
+    /// As [`Decoder::read_file`], for a part of a file. `None`: it was rejected, or the file has no complete record yet.
+    pub(crate) fn read_slice(
+        &self,
+        input: FileInput,
+        slice: &FileSlice,
+        threads: usize,
+        sink: &mut dyn RecordSink,
+    ) -> Result<Option<Stop>> {
+        let input = Input::new(input, &slice.file.name, &self.cancel);
+        let (file, mut sink): (FileInput, _) = (input.clone(), Guarded { sink, input: &input, is_used: false });
+        let result = self.part(&file, slice, threads).and_then(|part| self.decode(&file, part, threads, &mut sink));
         input.check()?;
         match result {
             Err(Error::Record(rejected)) if !sink.is_used && matches!(rejected.origin, Origin::File { line: None, .. }) => {
-                sink.reject(*rejected)
+                sink.reject(*rejected).map(|()| None)
             }
+            // The header may be yet to come.
+            Ok(_) if !slice.is_complete && !sink.is_used && slice.start.resume == Resume::default() => Ok(None),
             result => result,
         }
     }
 
-    fn decode_file(&self, input: &Arc<Input>, name: &str, threads: usize, sink: &mut dyn RecordSink) -> Result<()> {
-        let (fields, damaged) = (&self.fields, |error: std::io::Error| unreadable(name, &error));
-        match &self.format {
+    /// Finds the first record of a slice.
+    fn part<'a>(&self, input: &FileInput, slice: &'a FileSlice, threads: usize) -> Result<Part<'a>> {
+        let FileSlice { file, start, is_complete, .. } = slice;
+        let after_prefix = |is_complete| {
+            let prefix = Part { name: &file.name, from: RecordPosition::default(), size: start.prefix.bytes, is_complete };
+            self.decode(input, prefix, threads, &mut Discard).map(|stop| stop.map(|stop| stop.next))
+        };
+        let from = match start.resume {
+            _ if start.prefix.bytes > 0 && matches!(self.format, Format::Parquet) => {
+                return Err(unreadable(&file.name, &"data was appended after the Parquet footer"));
+            }
+            Resume::At(at) => at,
+            Resume::AfterSkipped if let Some(at) = after_prefix(false)? => at,
+            Resume::AfterSkipped | Resume::AfterLoaded => after_prefix(true)?.unwrap_or_default(),
+        };
+        Ok(Part { name: &file.name, from, size: file.size, is_complete: *is_complete })
+    }
+
+    /// `None` if the file can only be read when it is complete.
+    fn decode(&self, input: &FileInput, part: Part<'_>, threads: usize, sink: &mut dyn RecordSink) -> Result<Option<Stop>> {
+        let (fields, name) = (&self.fields, part.name);
+        let open = |options| part.open_text(input, &options).map_err(|error| unreadable(name, &error));
+        let after_records = |lines| Stop { bytes: part.size, next: RecordPosition { lines, ..RecordPosition::default() } };
+        Ok(Some(match &self.format {
+            _ if part.size == 0 => after_records(0),
             Format::Csv(csv) => {
-                let (mut text, mut head) =
-                    (text_stream(input.sequential(), &csv.options(&self.cancel)).map_err(damaged)?, vec![]);
-                (&mut text).take(HEADER_BYTES).read_to_end(&mut head).map_err(damaged)?;
-                let csv = csv.for_file(fields, &head).map_err(|reason| unreadable(name, &reason))?;
-                TextFile::new(&csv, fields, name).read(Box::new(Cursor::new(head).chain(text)), threads, sink)
+                let Some(OpenText { head, text, storage }) = open(csv.options(&self.cancel))? else { return Ok(None) };
+                let head = if part.is_complete { &head } else { csv.whole_lines(&head) };
+                let csv = csv.for_file(fields, head).map_err(|reason| unreadable(name, &reason))?;
+                part.stop(storage, TextFile::new(&csv, fields, part).read(text, threads, sink)?)
             }
             Format::Json(json) => {
                 let options = Options { cancel: self.cancel.clone(), ..Options::default() };
-                TextFile::new(json, fields, name).read(text_stream(input.sequential(), &options).map_err(damaged)?, threads, sink)
+                let Some(OpenText { text, storage, .. }) = open(options)? else { return Ok(None) };
+                part.stop(storage, TextFile::new(json, fields, part).read(text, threads, sink)?)
             }
-            Format::Parquet => parquet::read(input.clone(), name, threads, Mapper { fields, sink }),
-            Format::Avro(avro) => avro.read_file(&mut input.sequential(), name, Mapper { fields, sink }),
-        }
+            Format::Parquet | Format::Avro(_) if !part.is_complete => return Ok(None),
+            Format::Parquet => parquet::read(input.clone(), name, threads, Mapper { fields, sink }).map(|()| after_records(0))?,
+            Format::Avro(avro) => {
+                let mut bytes = Sequential::new(input.clone(), 0..part.size);
+                after_records(avro.read_file(&mut bytes, name, part.from.lines, Mapper { fields, sink })?)
+            }
+        }))
     }
 
     /// Passes the records of messages to the sink, in order.
@@ -160,5 +213,18 @@ impl RecordSink for Guarded<'_> {
         self.input.check()?;
         self.is_used = true;
         self.sink.reject(rejected)
+    }
+}
+
+/// A sink for records that were processed before.
+struct Discard;
+
+impl RecordSink for Discard {
+    fn records(&mut self, _: RecordBatch, _: Vec<Misfit>, _: Locate<'_>) -> Result<()> {
+        Ok(())
+    }
+
+    fn reject(&mut self, _: Rejected) -> Result<()> {
+        Ok(())
     }
 }

@@ -1,7 +1,7 @@
 //! The bytes of a file. Failures of the source are recorded here, because decompressors and format libraries report them as damage.
 
 use std::fmt::Display;
-use std::io::{self, Cursor, Read};
+use std::io;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
@@ -9,9 +9,6 @@ use stoa_files::{Cancel, RemoteFile};
 
 use super::FileInput;
 use crate::{Error, Origin, RejectKind, Rejected, Result};
-
-/// Bytes of one request of a sequential reader.
-const REQUEST: u64 = 4 << 20;
 
 /// The error about a file that cannot be decoded.
 pub(super) fn unreadable(name: &str, reason: &dyn Display) -> Error {
@@ -39,10 +36,6 @@ impl Input {
         }
         self.failure.get().cloned().map_or(Ok(()), Err)
     }
-
-    pub fn sequential(self: &Arc<Self>) -> Box<dyn Read + Send> {
-        Box::new(Sequential { input: self.clone(), offset: 0, buffer: Cursor::default() })
-    }
 }
 
 impl RemoteFile for Input {
@@ -60,23 +53,5 @@ impl RemoteFile for Input {
             }
         };
         Err(io::Error::other(self.failure.get_or_init(|| failure).clone()))
-    }
-}
-
-struct Sequential {
-    input: Arc<Input>,
-    /// The offset of the next request.
-    offset: u64,
-    buffer: Cursor<Vec<u8>>,
-}
-
-impl Read for Sequential {
-    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
-        let length = REQUEST.min(self.input.size().saturating_sub(self.offset));
-        if length > 0 && self.buffer.position() == self.buffer.get_ref().len() as u64 {
-            self.buffer = Cursor::new(RemoteFile::read(&*self.input, self.offset, length as usize)?);
-            self.offset += length;
-        }
-        self.buffer.read(out)
     }
 }

@@ -9,6 +9,7 @@ mod input;
 mod json;
 mod mapping;
 mod parquet;
+mod part;
 mod sink;
 #[cfg(test)]
 mod tests;

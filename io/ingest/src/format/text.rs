@@ -7,6 +7,7 @@ use stoa_files::internal::{is_year, year_text};
 use super::fields::{BatchBuilder, Fields, Target};
 use super::sink::deliver;
 use super::{Messages, Misfit, RecordSink};
+pub(super) use crate::position::State;
 use crate::{Origin, RejectKind, Rejected, Result};
 
 /// Limits of a chunk. Absent fields take memory too, so the size of the text is no bound.
@@ -23,17 +24,6 @@ pub(super) struct Cursor {
     /// The lines before it.
     pub line: u64,
     pub state: State,
-}
-
-/// What the meaning of a text depends on, apart from the text itself.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum State {
-    #[default]
-    Records,
-    /// So many CSV lines are still to be ignored.
-    Ignoring(u64),
-    /// Within a top-level JSON array.
-    InArray,
 }
 
 /// A format of text.

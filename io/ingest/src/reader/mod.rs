@@ -12,10 +12,10 @@ use std::sync::Arc;
 use arrow::array::RecordBatch;
 use stoa_columnstore::TableDef;
 use stoa_exec::{CancelToken, MemoryBudget, QueryContext};
-use stoa_functions::internal::CastDialect;
 
+use crate::internal::{Report, Slice, SliceProgress, Task};
 use crate::source::SourceAccess;
-use crate::{Error, Report, Result, Slice, SliceProgress, Task};
+use crate::{Error, Result};
 pub use rejects::{Rejects, SpooledRejects};
 pub use slices::{RowSink, SliceReader};
 use worker::{Message, Worker};
@@ -51,29 +51,13 @@ impl BatchReader {
     /// # Errors
     /// As [`SliceReader::new`].
     pub fn new(task: Task, def: &TableDef, access: &SourceAccess, ctx: &QueryContext, threads: usize) -> Result<BatchReader> {
-        BatchReader::in_dialect(task, CastDialect::default(), def, access, ctx, threads)
-    }
-
-    /// As [`BatchReader::new`], with the casts of a dialect.
-    ///
-    /// # Errors
-    /// As [`SliceReader::new`].
-    #[doc(hidden)]
-    pub fn in_dialect(
-        task: Task,
-        dialect: CastDialect,
-        def: &TableDef,
-        access: &SourceAccess,
-        ctx: &QueryContext,
-        threads: usize,
-    ) -> Result<BatchReader> {
         let own = QueryContext { settings: ctx.settings.clone(), cancel: CancelToken::default(), memory: ctx.memory.clone() };
         let is_short = |slice: &Slice| match slice {
-            Slice::Offsets(range) => range.offsets.end.saturating_sub(range.offsets.start) <= SHORT_RANGE_OFFSETS,
+            Slice::Offsets(range, _) => range.offsets.end.saturating_sub(range.offsets.start) <= SHORT_RANGE_OFFSETS,
             Slice::File(_) => false,
         };
         let window = threads.max(if task.slices.iter().all(is_short) { SHORT_RANGE_WINDOW } else { MIN_WINDOW });
-        let reader = Arc::new(SliceReader::in_dialect(&task, dialect, def, access, &own)?);
+        let reader = Arc::new(SliceReader::new(&task, def, access, &own)?);
         let window = if matches!(task.slices.first(), Some(Slice::File(_))) { window.min(reader.max_decoders) } else { window };
         Ok(BatchReader {
             reader,
@@ -120,8 +104,8 @@ impl BatchReader {
             && let Some(slice) = self.waiting.next()
         {
             let share = match &slice {
-                Slice::File(file) => (file.size / BYTES_PER_THREAD).clamp(1, window as u64) as usize,
-                Slice::Offsets(_) => 1,
+                Slice::File(file) => (file.bytes() / BYTES_PER_THREAD).clamp(1, window as u64) as usize,
+                Slice::Offsets(..) => 1,
             };
             let worker = Worker::start(self.reader.clone(), slice, share.min(self.threads), &self.memory, window)?;
             self.running.push_back((worker, share));
@@ -133,19 +117,19 @@ impl BatchReader {
     ///
     /// # Errors
     /// If reading has failed or is incomplete.
-    pub fn finish(mut self) -> Result<(Report, SpooledRejects)> {
+    pub fn finish(&mut self) -> Result<(Report, SpooledRejects)> {
         if self.next_rows()?.is_some() {
             return Err(Error::Invalid("internal error: a batch was not read to its end".into()));
         }
         let (rejected, spooled) = self.rejects.finish()?;
-        Ok((Report { slices: std::mem::take(&mut self.progress), rejected }, spooled))
+        Ok((Report { slices: std::mem::take(&mut self.progress), rejected, notices: self.reader.notices() }, spooled))
     }
 
     /// As [`BatchReader::finish`], for a leaf, which sends the result as one message.
     ///
     /// # Errors
     /// Also [`Error::Memory`] if there are too many skipped records. The session then reads the batch itself.
-    pub fn report(self) -> Result<Report> {
+    pub fn report(&mut self) -> Result<Report> {
         let (report, spooled) = self.finish()?;
         if spooled.count() == 0 { Ok(report) } else { Err(Error::Memory("the skipped records do not fit in one message".into())) }
     }

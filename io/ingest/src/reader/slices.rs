@@ -5,19 +5,18 @@ use stoa_columnstore::TableDef;
 use stoa_error::FailureKind;
 use stoa_exec::{CancelToken, QueryContext, row_bytes};
 use stoa_files::Cancel;
-use stoa_functions::internal::CastDialect;
 
 use crate::format::{Decoder, Locate, Misfit, RecordSink};
+use crate::internal::{Slice, SliceProgress, Task};
+use crate::source::kafka::fetch::Request;
 use crate::source::{Source, SourceAccess};
 use crate::transform::{BadRecord, Transform, Transformed};
-use crate::{Error, RejectKind, Rejected, Result, SkipErrors, Slice, SliceProgress, Task};
+use crate::{Error, RejectKind, Rejected, Result, SkipErrors};
 
 /// Defaults and SET can make a row far larger than its record, so a chunk is transformed in pieces whose rows have about this size.
 const PIECE_BYTES: usize = 4 << 20;
 /// The records of a piece while the size of a row is unknown.
 const FIRST_PIECE_RECORDS: usize = 2048;
-/// The memory limit must allow this much for each thread that decodes a file, since its buffers are not reserved.
-const DECODER_BYTES: usize = 32 << 20;
 
 /// Receives the rows of a slice in order. An error from any method ends the reading.
 pub trait RowSink {
@@ -59,29 +58,20 @@ impl SliceReader {
     /// # Errors
     /// If the source is not allowed, or the task is invalid.
     pub fn new(task: &Task, def: &TableDef, access: &SourceAccess, ctx: &QueryContext) -> Result<SliceReader> {
-        SliceReader::in_dialect(task, CastDialect::default(), def, access, ctx)
-    }
-
-    /// As [`SliceReader::new`], with the casts of a dialect.
-    ///
-    /// # Errors
-    /// As [`SliceReader::new`].
-    #[doc(hidden)]
-    pub fn in_dialect(
-        task: &Task,
-        dialect: CastDialect,
-        def: &TableDef,
-        access: &SourceAccess,
-        ctx: &QueryContext,
-    ) -> Result<SliceReader> {
         Ok(SliceReader {
             source: Source::open(&task.source, access)?,
-            decoder: Decoder::in_dialect(&task.format, dialect, def, &task.source, access, &Cancel(ctx.cancel.flag().clone()))?,
+            decoder: Decoder::of_task(task, def, access, ctx)?,
             transform: Transform::new(task, def, ctx)?,
             skip: task.skip,
-            max_decoders: (ctx.memory.limit() / DECODER_BYTES).max(1),
+            max_decoders: Decoder::max_threads(ctx),
             cancel: ctx.cancel.clone(),
         })
+    }
+
+    /// The [`crate::internal::Report::notices`] of the slices that were read.
+    #[must_use]
+    pub fn notices(&self) -> Vec<String> {
+        self.decoder.notices()
     }
 
     /// Reads a slice. Up to `threads` threads decode a file.
@@ -91,18 +81,20 @@ impl SliceReader {
     pub fn read(&self, slice: &Slice, threads: usize, sink: &mut dyn RowSink) -> Result<SliceProgress> {
         let mut records = Records { reader: self, file: None, sink, piece_records: FIRST_PIECE_RECORDS, rows: 0, filtered: 0 };
         let progress = match (&self.source, slice) {
-            (Source::Files(files), Slice::File(file)) => {
-                records.file = Some(&file.name);
+            (Source::Files(files), Slice::File(slice)) => {
+                records.file = Some(&slice.file.name);
                 let threads = threads.min(self.max_decoders);
                 let cancel = Cancel(self.cancel.flag().clone());
-                files.read(file, &cancel, |input| self.decoder.read_file(input, &file.name, threads, &mut records))?;
-                SliceProgress { bytes: file.size, ..SliceProgress::default() }
+                let end =
+                    files.read_slice(slice, &cancel, |input| self.decoder.read_slice(input, slice, threads, &mut records))?;
+                let bytes = end.map_or(0, |end| end.prefix.bytes.saturating_sub(slice.start.prefix.bytes));
+                SliceProgress { bytes: if slice.is_complete { slice.bytes() } else { bytes }, end, ..SliceProgress::default() }
             }
-            (Source::Kafka(topic), Slice::Offsets(range)) => {
+            (Source::Kafka(topic), Slice::Offsets(range, epoch)) => {
                 let cancelled = || self.cancel.flag().load(std::sync::atomic::Ordering::Relaxed);
                 // Only decoding needs a slot. Holding one while waiting would delay the fetches of other partitions.
                 stoa_scheduler::release();
-                topic.read(range, &cancelled, &mut |messages| {
+                topic.fetch(Request { range, epoch: *epoch, wants_attributes: false }, &cancelled, &mut |messages, _| {
                     self.cancel.check()?;
                     let decoded = self.decoder.read_messages(messages, &mut records);
                     stoa_scheduler::release();

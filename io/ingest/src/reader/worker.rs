@@ -10,7 +10,8 @@ use stoa_exec::{CancelToken, MemoryBudget, Reservation, row_bytes, scheduler};
 
 use super::{RowSink, SliceReader, rejects};
 use crate::format::Locate;
-use crate::{Error, Rejected, Result, Slice, SliceProgress};
+use crate::internal::{Slice, SliceProgress};
+use crate::{Error, Rejected, Result};
 
 /// How often a waiting consumer checks for cancellation.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);

@@ -105,6 +105,20 @@ impl FileSource {
         Ok(files)
     }
 
+    /// Passes a file to `read`, and returns the position at which that stops.
+    pub(crate) fn read_slice(
+        &self,
+        slice: &crate::internal::FileSlice,
+        cancel: &Cancel,
+        read: impl FnOnce(Arc<dyn RemoteFile>) -> Result<Option<crate::position::Stop>>,
+    ) -> Result<Option<crate::position::FilePosition>> {
+        use crate::position::{FilePosition, Fingerprint, Resume};
+        let prefix = |bytes| Fingerprint { bytes, ..Fingerprint::default() };
+        Ok(self
+            .read(&slice.file, cancel, read)?
+            .map(|stop| FilePosition { prefix: prefix(stop.bytes), resume: Resume::At(stop.next) }))
+    }
+
     /// Passes a listed file to `read`.
     ///
     /// # Errors

@@ -16,8 +16,9 @@ use stoa_columnstore::{TableDef, conform_column};
 use stoa_exec::write::{check_violation_message, id_columns};
 use stoa_exec::{CancelToken, Error, QueryContext, Result};
 
+use crate::CheckSpec;
 use crate::format::Misfit;
-use crate::{CheckSpec, Task};
+use crate::internal::Task;
 pub(crate) use frame::BadRecord;
 use frame::Frame;
 use program::Program;

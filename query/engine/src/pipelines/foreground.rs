@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use stoa_exec::CancelToken;
-use stoa_ingest::Slice;
+use stoa_ingest::internal::Slice;
 
 use super::Pipeline;
 use super::backoff::{Backoff, Fault};

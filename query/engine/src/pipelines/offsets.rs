@@ -80,7 +80,7 @@ fn set_cursors(topic: &TopicState, offsets: &PipelineOffsets, state: &State, cha
                 "offset {next} is out of range: partition {partition} accepts {earliest} to {latest}"
             )));
         }
-        change.cursors.insert(partition, Cursor { partition, next, earliest, latest, batch: 0, time: now() });
+        change.cursors.insert(partition, Cursor { partition, next, epoch: None, earliest, latest, batch: 0, time: now() });
     }
     change.removed_cursors = state.cursors.values().filter(|cursor| !exists(cursor.partition)).cloned().collect();
     change.totals.topic_id.clone_from(&topic.id);

@@ -8,8 +8,9 @@ use std::time::{Duration, Instant};
 
 use stoa_error::{Cause, FailureKind};
 use stoa_exec::CancelToken;
+use stoa_ingest::Origin;
+use stoa_ingest::internal::{FileSlice, Slice};
 use stoa_ingest::source::Source;
-use stoa_ingest::{Origin, Slice};
 
 use super::backoff::Fault;
 use super::planner::{Batch, Limits, Mode, Planner};
@@ -209,7 +210,7 @@ impl Runner {
         let definition = &self.pipeline.definition;
         let skips = !definition.stop_on_error || definition.skip.parser && line.is_none();
         let file = slices.iter().find_map(|slice| match slice {
-            Slice::File(file) if skips && file.name == *name => Some(file.clone()),
+            Slice::File(FileSlice { file, .. }) if skips && file.name == *name => Some(file.clone()),
             _ => None,
         })?;
         let mut change = self.state.change();

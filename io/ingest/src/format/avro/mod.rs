@@ -90,13 +90,14 @@ impl AvroReader {
     }
 
     /// Reads a container or a sequence of values. Damage that hides the next record is an [`Error::Record`] for the whole file.
-    pub fn read_file<'a>(&self, input: &mut dyn Read, name: &'a str, mapper: Mapper<'a>) -> Result<()> {
+    /// Leaves out the first `skipped` records, and returns the number of all.
+    pub fn read_file<'a>(&self, input: &mut dyn Read, name: &'a str, skipped: u64, mapper: Mapper<'a>) -> Result<u64> {
         let mut input = Input::new(input, Origin::File { name: name.to_owned(), line: None });
         let mut batcher = Batcher::new(Source::File(name), mapper);
         let mut number = 0;
         let mut visit = |record: Record<'_>| {
             number += 1;
-            batcher.push(number, record)
+            if number > skipped { batcher.push(number as usize, record) } else { Ok(()) }
         };
         let start = input.peek()?;
         match (&self.schemas, start.is_empty(), start.starts_with(container::MAGIC)) {
@@ -104,7 +105,7 @@ impl AvroReader {
             (Some(schemas), _, false) => read_sequence(schemas, &mut input, &mut visit)?,
             _ => Containers::default().read(&mut input, &mut visit)?,
         }
-        batcher.flush()
+        batcher.flush().map(|()| number)
     }
 
     /// Reads messages that each hold one value or one container. A malformed message is rejected alone.

@@ -7,7 +7,7 @@ mod separators;
 use std::cmp::Ordering;
 
 use arrow::datatypes::DataType as Arrow;
-use memchr::{memchr, memchr3, memmem};
+use memchr::{memchr, memchr3, memmem, memrchr2};
 use stoa_files::decode::{Encoding, Kind, Records, Splitter, Syntax, UTF_8, end_of_records, is_blank, line_end};
 use stoa_files::{Cancel, Options};
 use stoa_plan::DataType;
@@ -20,6 +20,7 @@ use crate::Result;
 
 /// The bytes at the start of a file that decide between tabs and commas.
 const SAMPLE_BYTES: usize = 16 << 10;
+const CONTINUED: &str = "this text continues a line that was already processed, because the file was closed and ended with it";
 
 /// The position after a record; `None` if it is incomplete, or the reason why it is malformed.
 type Split = std::result::Result<Option<Cursor>, String>;
@@ -118,6 +119,17 @@ impl Csv {
         chunk.records.rows()
     }
 
+    /// A text without its last line, if that has no terminator.
+    pub fn whole_lines<'a>(&self, text: &'a [u8]) -> &'a [u8] {
+        let terminator = self.clauses.terminator();
+        let end = if self.has_custom_separators {
+            memmem::rfind(text, terminator).map(|at| at + terminator.len())
+        } else {
+            memrchr2(b'\n', b'\r', text).map(|at| at + 1)
+        };
+        &text[..end.unwrap_or(0)]
+    }
+
     /// The length of the first line without and with its terminator, if it is complete.
     fn line(&self, text: &[u8], is_last: bool) -> Option<(usize, usize)> {
         if self.has_custom_separators {
@@ -160,6 +172,13 @@ impl TextFormat for Csv {
 
     fn split(&self, _: &Fields, text: &[u8], is_last: bool, cursor: &mut Cursor, chunk: &mut Chunk) {
         let mut reader = Reader::new(self, text, is_last);
+        if cursor.state == State::Unterminated && !text.is_empty() {
+            let Some((length, end)) = self.line(text, is_last) else { return };
+            if length > 0 {
+                chunk.reject(cursor.line, None, CONTINUED.to_owned(), &text[..length]);
+            }
+            *cursor = Cursor { at: end, line: cursor.line + 1, state: State::Records };
+        }
         while cursor.at < text.len() && !chunk.is_full() {
             let (rest, first) = (&text[cursor.at..], chunk.records.fields());
             let ignored = if let State::Ignoring(lines) = cursor.state { lines } else { 0 };
@@ -183,6 +202,10 @@ impl TextFormat for Csv {
             let Some((length, end)) = self.line(rest, is_last) else { return };
             chunk.reject(cursor.line, None, reason, &rest[..length]);
             (cursor.at, cursor.line) = (cursor.at + end, cursor.line + 1);
+        }
+        if is_last && cursor.at == text.len() && self.whole_lines(text).len() < text.len() {
+            cursor.state =
+                if let State::Ignoring(lines) = cursor.state { State::Ignoring(lines + 1) } else { State::Unterminated };
         }
     }
 

@@ -1,5 +1,6 @@
 //! Kafka topics. The client is registered by the program, so that this crate builds without librdkafka.
 
+pub(crate) mod fetch;
 mod settings;
 
 use std::sync::{Arc, OnceLock};
@@ -114,6 +115,17 @@ impl Topic {
     /// If the topic does not exist, access is denied, or no partition is available.
     pub fn state(&self, cancelled: Cancelled<'_>) -> Result<TopicState> {
         client()?.state(&self.settings, cancelled)
+    }
+
+    /// As [`Topic::read`], with leader epochs and attributes.
+    pub(crate) fn fetch(
+        &self,
+        request: fetch::Request<'_>,
+        cancelled: Cancelled<'_>,
+        sink: fetch::ChunkSink<'_>,
+    ) -> Result<crate::internal::SliceProgress> {
+        self.read(request.range, cancelled, &mut |messages| sink(messages, &fetch::Attributes::default()))
+            .map(SliceProgress::current)
     }
 
     /// Passes the committed messages of a range to `sink`. The result has `next_offset`, `bytes` and `tombstones`.

@@ -5,8 +5,9 @@ use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 
 use stoa_files::Cancel;
+use stoa_ingest::internal::{FileSlice, Slice};
 use stoa_ingest::source::{FileSource, FolderWatch, ListedFile};
-use stoa_ingest::{FileVersion, Origin, Slice};
+use stoa_ingest::{FileVersion, Origin};
 
 use super::{Batch, Limits, Mode};
 use crate::pipelines::state::{ErrorRow, FileState, KnownFile, State};
@@ -162,7 +163,7 @@ impl FileBacklog {
             if bytes > limits.bytes && batch.slices.len() >= limits.readers {
                 break;
             }
-            batch.slices.push(Slice::File(file.clone()));
+            batch.slices.push(Slice::File(FileSlice::whole(file.clone())));
         }
     }
 
@@ -228,6 +229,9 @@ mod tests {
                 KnownFile { file: file.clone(), state: FileState::Loaded, rows: 1, batch: 1, time: 0 },
             );
         }
-        assert_eq!(planned(&mut FileBacklog::new(Mode::Background), &state, &listing), [Slice::File(listing[0].file.clone())]);
+        assert_eq!(
+            planned(&mut FileBacklog::new(Mode::Background), &state, &listing),
+            [Slice::File(FileSlice::whole(listing[0].file.clone()))]
+        );
     }
 }

@@ -8,8 +8,8 @@ use std::time::Instant;
 use files::FileBacklog;
 use stoa_exec::CancelToken;
 use stoa_files::Cancel;
+use stoa_ingest::internal::{FileSlice, Slice, SliceProgress};
 use stoa_ingest::source::Source;
-use stoa_ingest::{Slice, SliceProgress};
 use topic::TopicBacklog;
 
 use super::state::{Change, FileState, KnownFile, State};
@@ -84,15 +84,16 @@ impl Batch {
         let Change { totals, cursors, files, .. } = &mut self.change;
         for (slice, read) in self.slices.iter().zip(progress) {
             match slice {
-                Slice::File(file) => {
+                Slice::File(FileSlice { file, .. }) => {
                     files.push(KnownFile { file: file.clone(), state: FileState::Loaded, rows: read.rows, batch, time });
                     has_advanced = true;
                 }
-                Slice::Offsets(range) => {
+                Slice::Offsets(range, _) => {
                     let cursor = cursors.get_mut(&range.partition).filter(|cursor| read.next_offset >= cursor.next);
                     let cursor = cursor.ok_or_else(mismatch)?;
                     has_advanced |= read.next_offset > cursor.next;
                     (cursor.next, cursor.batch, cursor.time) = (read.next_offset, batch, time);
+                    cursor.epoch = read.epoch.or(cursor.epoch);
                 }
             }
             totals.bytes += read.bytes;

@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use stoa_ingest::internal::{Slice, SliceProgress};
 use stoa_ingest::source::kafka::{PartitionState, TopicState};
-use stoa_ingest::{Error, OffsetRange, Origin, Result, Slice, SliceProgress};
+use stoa_ingest::{Error, OffsetRange, Origin, Result};
 
 use super::{Batch, Limits, Mode};
 use crate::pipelines::now;
@@ -36,7 +37,7 @@ impl TopicBacklog {
     /// Remembers which partitions are inside compacted or aborted offsets.
     pub fn note_progress(&mut self, slices: &[Slice], progress: &[SliceProgress]) {
         for (slice, read) in slices.iter().zip(progress) {
-            let Slice::Offsets(range) = slice else { continue };
+            let Slice::Offsets(range, _) = slice else { continue };
             if read.bytes == 0 && read.tombstones == 0 {
                 self.gaps.insert(range.partition);
             } else {
@@ -114,12 +115,15 @@ impl TopicBacklog {
             batch.change.cursors.insert(cursor.partition, cursor);
         }
         for (partition, (offsets, end, share)) in chosen {
-            batch.slices.push(Slice::Offsets(if offsets.end < end && self.gaps.contains(&partition) {
-                // A gap can be far longer than the offset limit. This slice ends with the first message after it.
-                OffsetRange { partition, offsets: offsets.start..end, max_bytes: 1 }
-            } else {
-                OffsetRange { partition, offsets, max_bytes: limits.bytes.saturating_mul(share) / total }
-            }));
+            batch.slices.push(Slice::Offsets(
+                if offsets.end < end && self.gaps.contains(&partition) {
+                    // A gap can be far longer than the offset limit. This slice ends with the first message after it.
+                    OffsetRange { partition, offsets: offsets.start..end, max_bytes: 1 }
+                } else {
+                    OffsetRange { partition, offsets, max_bytes: limits.bytes.saturating_mul(share) / total }
+                },
+                batch.change.cursors[&partition].epoch,
+            ));
         }
     }
 
@@ -160,7 +164,15 @@ fn checked_cursor(state: &State, found: &PartitionState, stop_on_error: bool, ba
         batch.change.add_error(ErrorRow::of_source(Some(Origin::Message { partition, offset: next }), message));
     }
     let last_batch = stored.map_or(0, |cursor| cursor.batch);
-    let cursor = Cursor { partition, next: next.max(earliest), earliest, latest, batch: last_batch, time: now() };
+    let cursor = Cursor {
+        partition,
+        next: next.max(earliest),
+        epoch: stored.and_then(|cursor| cursor.epoch),
+        earliest,
+        latest,
+        batch: last_batch,
+        time: now(),
+    };
     if stored.is_none() || next < earliest {
         batch.change.cursors.insert(partition, cursor.clone());
     }
@@ -181,7 +193,7 @@ mod tests {
         backlog.plan(state, Limits { bytes: 1 << 20, readers: 1, slices: 2, offsets: 10 }, stop_on_error, &mut batch)?;
         let (mut ranges, mut progress) = (vec![], vec![]);
         for slice in &batch.slices {
-            let Slice::Offsets(range) = slice else { panic!("{slice:?}") };
+            let Slice::Offsets(range, _) = slice else { panic!("{slice:?}") };
             ranges.push((range.partition, range.offsets.start, range.offsets.end));
             progress.push(SliceProgress { next_offset: range.offsets.end, ..SliceProgress::default() });
         }

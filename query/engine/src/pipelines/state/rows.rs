@@ -77,6 +77,9 @@ pub(crate) struct Cursor {
     pub partition: i32,
     /// The first offset that has not been consumed.
     pub next: i64,
+    /// The leader epoch of the last consumed message.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub epoch: Option<i32>,
     /// The partition's offsets at `time`.
     pub earliest: i64,
     pub latest: i64,

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use stoa_ingest::Slice;
+use stoa_ingest::internal::Slice;
 
 /// The cost of opening a file, in bytes.
 const FILE_COST: u128 = 4096;
@@ -42,7 +42,7 @@ impl Assignment {
     /// There must be at least one leaf.
     pub fn divide(&mut self, slices: &[Slice], leaves: usize) -> Division {
         let weights = Vec::from_iter(slices.iter().map(weight));
-        let partition = |slice: &Slice| if let Slice::Offsets(range) = slice { Some(range.partition) } else { None };
+        let partition = |slice: &Slice| if let Slice::Offsets(range, _) = slice { Some(range.partition) } else { None };
         let readers = match slices.iter().map(partition).collect::<Option<Vec<_>>>() {
             Some(_) if self.small_batches >= SLOW_BATCHES && weights.iter().sum::<u128>() < MOVE_GAIN => vec![0; slices.len()],
             Some(partitions) => self.place(&partitions, &weights, leaves),
@@ -84,8 +84,8 @@ impl Assignment {
 /// Never zero.
 fn weight(slice: &Slice) -> u128 {
     match slice {
-        Slice::File(file) => FILE_COST + u128::from(file.size),
-        Slice::Offsets(range) => 1 + u128::from(range.offsets.end.abs_diff(range.offsets.start)),
+        Slice::File(file) => FILE_COST + u128::from(file.bytes()),
+        Slice::Offsets(range, _) => 1 + u128::from(range.offsets.end.abs_diff(range.offsets.start)),
     }
 }
 
@@ -110,19 +110,23 @@ fn load_range(readers: &[usize], weights: &[u128], leaves: usize) -> (u128, u128
 
 #[cfg(test)]
 mod tests {
+    use stoa_ingest::internal::FileSlice;
     use stoa_ingest::{FileVersion, OffsetRange};
 
     use super::*;
 
     /// A slice for each partition with a backlog.
     fn backlogs(messages: &[i64]) -> Vec<Slice> {
-        let slice = |(partition, end): (i32, &i64)| Slice::Offsets(OffsetRange { partition, offsets: 0..*end, max_bytes: 1 });
+        let slice =
+            |(partition, end): (i32, &i64)| Slice::Offsets(OffsetRange { partition, offsets: 0..*end, max_bytes: 1 }, None);
         (0..).zip(messages).filter(|(_, end)| **end > 0).map(slice).collect()
     }
 
     #[test]
     fn files_are_divided_by_size() {
-        let file = |size: u64| Slice::File(FileVersion { name: String::new(), size: size << 20, version: String::new() });
+        let file = |size: u64| {
+            Slice::File(FileSlice::whole(FileVersion { name: String::new(), size: size << 20, version: String::new() }))
+        };
         let division = Assignment::default().divide(&[3, 1, 1, 1].map(file), 2);
         assert_eq!(division, Division { shares: vec![(0, 0..1), (1, 1..4)], is_even: true });
         assert_eq!(Assignment::default().divide(&[file(0)], 3), Division { shares: vec![(1, 0..1)], is_even: false });

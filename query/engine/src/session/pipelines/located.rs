@@ -15,7 +15,8 @@ use stoa_exec::QueryContext;
 use stoa_exec::write::internal::{WriteHost, WriteProgram};
 use stoa_exec::write::{WriteCounts, value_text};
 use stoa_ingest::format::Locate;
-use stoa_ingest::{RejectKind, Rejected, Rejects, Report, RowSink, SkipErrors, SliceReader, Task};
+use stoa_ingest::internal::{Report, SliceReader, Task};
+use stoa_ingest::{RejectKind, Rejected, Rejects, RowSink, SkipErrors};
 use stoa_sql::OnDuplicate;
 
 use super::plan::Bound;
@@ -35,7 +36,7 @@ pub(crate) fn write(
     task: &Task,
     ctx: &QueryContext,
 ) -> Result<(Written, u64)> {
-    let reader = SliceReader::in_dialect(task, bound.dialect, target.def, &writes.names().source_access()?, ctx)?;
+    let reader = SliceReader::new(task, target.def, &writes.names().source_access()?, ctx)?;
     let (rejects, counts) = (Rejects::new(&ctx.memory), WriteCounts::default());
     let is_checked = bound.plan.verb == Verb::Insert(OnDuplicate::Refuse) && !target.def.unique_keys.is_empty();
     let ignore =
@@ -52,7 +53,10 @@ pub(crate) fn write(
     }
     let (rejected, spooled) = writer.rejects.finish()?;
     let counts = WriteCounts { proposed: slices.iter().map(|slice| slice.rows).sum(), ..writer.counts };
-    Ok((Written { report: Report { slices, rejected }, spooled, counts, ..Written::default() }, writer.refused))
+    Ok((
+        Written { report: Report { slices, rejected, notices: reader.notices() }, spooled, counts, ..Written::default() },
+        writer.refused,
+    ))
 }
 
 struct Writer<'a, 't> {

@@ -10,11 +10,8 @@ use stoa_columnstore::{TableDef, checksum};
 use stoa_error::{Failure, FailureKind};
 use stoa_exec::CancelToken;
 use stoa_exec::write::WriteCounts;
-use stoa_ingest::codec::decode_outcome;
-use stoa_ingest::internal::encode_in_dialect;
-use stoa_ingest::{Report, Slice, Task};
+use stoa_ingest::internal::{Report, Slice, Task, decode_outcome, encode_task};
 use stoa_plan::write::LeafOperator;
-use stoa_sql::internal::CastDialect;
 
 use super::assignment::{Assignment, Division};
 use super::plan::Bound;
@@ -50,7 +47,8 @@ impl OnLeaves {
     ) -> Result<Option<stoa_ingest::Result<(Report, WriteCounts)>>> {
         let (leaves, began) = (transaction.master_leaves(), Instant::now());
         let is_paused = self.paused_until.lock().is_some_and(|until| began < until);
-        if leaves == 0 || task.slices.is_empty() || is_paused || !writes.store().loads_on_leaves(bound.dialect) {
+        // Older leaves know neither positions in files nor leader epochs.
+        if leaves == 0 || task.slices.is_empty() || is_paused || !writes.store().deployment().leaves_run_whole_plans() {
             return Ok(None);
         }
         if !task.transform.values.iter().all(|value| leaves_run(writes.store(), &value.query)) {
@@ -58,7 +56,7 @@ impl OnLeaves {
         }
         let division = self.assignment.lock().divide(&task.slices, leaves);
         let Some(write) = LeafWrite::pipeline(writes, &bound.plan, division.shares.len()) else { return Ok(None) };
-        let shares = encode_shares(task, bound.dialect, &division, &write.plan.operator, leaves);
+        let shares = encode_shares(task, &division, &write.plan.operator, leaves);
         let Ok(shares) = shares.inspect_err(|error| self.pause(def, began, &error.to_string())) else { return Ok(None) };
         let (mut report, mut failure) = (Report::default(), None);
         let mut expected = division.shares.iter().map(|(_, range)| &task.slices[range.clone()]);
@@ -67,6 +65,7 @@ impl OnLeaves {
                 Ok(share) => {
                     report.slices.extend(share.slices);
                     report.rejected.extend(share.rejected);
+                    report.notices.extend(share.notices);
                 }
                 Err(error) => failure = Some(error),
             }
@@ -106,7 +105,6 @@ impl OnLeaves {
 
 fn encode_shares(
     task: &Task,
-    dialect: CastDialect,
     division: &Division,
     operator: &LeafOperator,
     leaves: usize,
@@ -115,7 +113,7 @@ fn encode_shares(
     let rotation = match task.slices.first() {
         // Generated ids follow the order of the leaves.
         Some(Slice::File(_)) if operator.needs_ids() && division.shares.len() > 1 => 0,
-        Some(Slice::File(file)) => checksum(file.name.as_bytes()),
+        Some(Slice::File(slice)) => checksum(slice.file.name.as_bytes()),
         _ => checksum(task.source.location.as_bytes()),
     };
     let mut shares = vec![];
@@ -123,7 +121,7 @@ fn encode_shares(
         shares.push(LeafShare {
             leaf: (leaf + rotation as usize % leaves) % leaves,
             step: if operator.bulk { 0 } else { position },
-            task: encode_in_dialect(task, dialect, &task.slices[range.clone()])?,
+            task: encode_task(task, &task.slices[range.clone()])?,
         });
     }
     Ok(shares)

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use stoa_columnstore::TableDef;
-use stoa_ingest::{FieldSpec, FormatSpec, SkipErrors, Slice, SliceReader, Task};
-use stoa_sql::internal::CastDialect;
+use stoa_ingest::internal::{Slice, SliceReader, Task};
+use stoa_ingest::{FieldSpec, FormatSpec, SkipErrors};
 use stoa_sql::{PipelineDefinition, PipelineField};
 
 use super::on_leaves::OnLeaves;
@@ -31,7 +31,6 @@ pub(crate) struct BatchPlan {
 /// The part of a plan that may depend on the time.
 pub(crate) struct Bound {
     task: Task,
-    pub dialect: CastDialect,
     /// Takes the rows of the task.
     pub plan: WritePlan,
     /// A generated column or a constraint reads an auto-increment column, which only the session can fill that early.
@@ -44,9 +43,8 @@ impl BatchPlan {
     pub(crate) fn new(writes: &Writes, pipeline: &Pipeline) -> Result<BatchPlan> {
         let def = pipeline.target(writes.store())?;
         let bound = Arc::new(Bound::new(writes, pipeline, &def)?);
-        SliceReader::in_dialect(
+        SliceReader::new(
             &bound.task,
-            bound.dialect,
             &def,
             &writes.names().source_access()?,
             &writes.store().write_context(&writes.cx().cancel_token()),
@@ -91,8 +89,16 @@ impl Bound {
         let planned = planner.finish(bound.filter, &bound.columns)?;
         let (source, skip) = (pipeline.source_spec(), skipped_errors(definition));
         Ok(Bound {
-            task: Task { source, format, transform: planned.spec, skip, slices: vec![], batch_id: 0 },
-            dialect: definition.dialect.casts(),
+            task: Task {
+                source,
+                format,
+                transform: planned.spec,
+                skip,
+                slices: vec![],
+                batch_id: 0,
+                dialect: definition.dialect.casts(),
+                root: vec![],
+            },
             plan: compile_batches(writes.queries(), def.clone(), definition.on_duplicate, bound.update)?,
             reads_ids: planned.reads_ids,
             cacheable: bound.cacheable && planned.cacheable,

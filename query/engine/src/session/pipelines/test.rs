@@ -4,7 +4,7 @@ use arrow::array::RecordBatch;
 use stoa_columnstore::TableDef;
 use stoa_exec::write::id_columns;
 use stoa_exec::{CancelToken, row_bytes};
-use stoa_ingest::BatchReader;
+use stoa_ingest::internal::BatchReader;
 
 use super::plan::BatchPlan;
 use crate::names::view::table_info;
@@ -38,14 +38,7 @@ pub(crate) fn run(writes: &Writes, pipeline: &Pipeline, limit: Option<u64>, canc
         )
     };
     let ctx = writes.store().write_context(cancel);
-    let mut reader = BatchReader::in_dialect(
-        task,
-        bound.dialect,
-        &def,
-        &writes.names().source_access()?,
-        &ctx,
-        writes.store().worker_threads(),
-    )?;
+    let mut reader = BatchReader::new(task, &def, &writes.names().source_access()?, &ctx, writes.store().worker_threads())?;
     let (mut batches, mut memory) = (vec![], ctx.memory.reserve("the result of TEST PIPELINE"));
     let mut wanted = limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX);
     while wanted > 0

@@ -12,7 +12,8 @@ use stoa_error::FailureKind;
 use stoa_exec::write::internal::{Piece, WriteProgram};
 use stoa_exec::write::{UpsertCounts, WriteCounts, spill_threshold};
 use stoa_exec::{CancelToken, QueryContext, row_bytes};
-use stoa_ingest::{BatchReader, Report, Slice, SpooledRejects, Task};
+use stoa_ingest::SpooledRejects;
+use stoa_ingest::internal::{BatchReader, Report, Slice, Task};
 use stoa_sql::OnDuplicate;
 
 use super::located;
@@ -102,14 +103,8 @@ impl BatchPlan {
         }
         // An attempt on the leaves may have used up the savepoint.
         transaction.savepoint();
-        let mut reader = BatchReader::in_dialect(
-            task.clone(),
-            bound.dialect,
-            def,
-            &writes.names().source_access()?,
-            ctx,
-            writes.store().worker_threads(),
-        )?;
+        let mut reader =
+            BatchReader::new(task.clone(), def, &writes.names().source_access()?, ctx, writes.store().worker_threads())?;
         let host = SessionHost { writes, def, values: &[], ctx };
         let mut chunks = std::iter::from_fn(|| next_chunk(program, &host, &mut reader).transpose());
         let counts = if bound.plan.verb == Verb::Insert(OnDuplicate::Refuse) {

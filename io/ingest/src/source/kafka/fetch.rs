@@ -1,0 +1,46 @@
+//! A request for messages, and their attributes other than the value.
+
+use std::ops::Range;
+
+use crate::format::Messages;
+use crate::{OffsetRange, Result};
+
+/// What to read from a partition.
+#[derive(Clone, Copy, Debug)]
+pub struct Request<'a> {
+    /// The offsets.
+    pub range: &'a OffsetRange,
+    /// The leader epoch of the message before them, if it is known.
+    pub epoch: Option<i32>,
+    /// Otherwise the sink gets empty [`Attributes`].
+    pub wants_attributes: bool,
+}
+
+/// Receives consecutive messages. With attributes, a chunk may consist of tombstones only.
+pub type ChunkSink<'a> = &'a mut dyn FnMut(&Messages, &Attributes) -> Result<()>;
+
+/// The keys, headers and timestamps of consecutive messages, including tombstones.
+#[derive(Debug, Default)]
+pub struct Attributes {
+    /// Keys, and the names and values of headers.
+    pub bytes: Vec<u8>,
+    /// The place of each header's name and value in `bytes`.
+    pub headers: Vec<(Range<usize>, Option<Range<usize>>)>,
+    /// In offset order.
+    pub messages: Vec<MessageAttributes>,
+}
+
+/// An entry of [`Attributes`].
+#[derive(Clone, Debug)]
+pub struct MessageAttributes {
+    /// The offset of the message.
+    pub offset: i64,
+    /// It has no value, and so no entry in [`Messages`].
+    pub is_tombstone: bool,
+    /// Milliseconds since the Unix epoch.
+    pub timestamp: Option<i64>,
+    /// A place in [`Attributes::bytes`].
+    pub key: Option<Range<usize>>,
+    /// Places in [`Attributes::headers`].
+    pub headers: Range<usize>,
+}
