@@ -8,6 +8,7 @@ use crate::Column;
 use crate::decode::reason;
 pub use crate::input::{TextStorage, decompressed, is_compressed, open_text};
 pub use crate::interchange::{assign, export_instants};
+pub use crate::many::lake::{check_listed as refuse_lake_keys, check_local as refuse_lake_files};
 pub use crate::pushdown::{Pruning, keeps_order};
 use crate::values::{Forms, Texts};
 pub use crate::values::{year_text, year_values};

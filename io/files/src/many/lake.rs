@@ -56,35 +56,52 @@ pub(super) fn check_folder(root: &Path) -> io::Result<()> {
 }
 
 /// Fails if a local file is a data file of a table.
-pub(super) fn check_local(files: &[PathBuf]) -> io::Result<()> {
+///
+/// # Errors
+/// Names the table and its format.
+pub fn check_local(files: &[PathBuf]) -> io::Result<()> {
     let parents: BTreeSet<&Path> = files.iter().filter(|file| is_data_file(file)).filter_map(|file| file.parent()).collect();
     let parents: Vec<PathBuf> = parents.iter().filter_map(|parent| parent.join(".").canonicalize().ok()).collect();
     let roots: BTreeSet<&Path> = parents.iter().flat_map(|parent| parent.ancestors()).collect();
     roots.into_iter().try_for_each(check_folder)
 }
 
-/// The folders above an address, from the nearest one up to the bucket.
-fn ancestors(address: &str) -> impl Iterator<Item = &str> {
-    address.rmatch_indices('/').map(|(at, _)| &address[..at]).take_while(|folder| folder.contains("://"))
+/// The folders above an address or an object key, from the nearest one up to the bucket, which is empty for a key.
+fn ancestors(name: &str) -> impl Iterator<Item = &str> {
+    let is_key = !name.contains("://");
+    let folders = name.rmatch_indices('/').map(|(at, _)| &name[..at]);
+    folders.take_while(move |folder| is_key || folder.contains("://")).chain(is_key.then_some(""))
+}
+
+/// The root and the format of the table whose metadata an object is.
+fn marked_table(name: &str) -> Option<(&str, &'static TableFormat)> {
+    FORMATS.iter().filter(|format| name.contains(format.folder)).find_map(|format| {
+        let folder = format!("/{}/", format.folder);
+        let (root, file) = name.rsplit_once(&folder).or_else(|| Some(("", name.strip_prefix(&folder[1..])?)))?;
+        (format.is_marker)(file).then_some((root, format))
+    })
+}
+
+/// Fails if one of `files` is a data file of a table whose metadata is in `listed`. Both are addresses, or keys of one bucket.
+///
+/// # Errors
+/// Names the table and its format.
+pub fn check_listed<'a>(files: impl IntoIterator<Item = &'a str>, listed: impl IntoIterator<Item = &'a str>) -> io::Result<()> {
+    let tables: BTreeMap<&str, &TableFormat> = listed.into_iter().filter_map(marked_table).collect();
+    if tables.is_empty() {
+        return Ok(());
+    }
+    let mut folders = files.into_iter().filter(|file| is_data_file(Path::new(file))).flat_map(ancestors);
+    folders.try_for_each(|root| tables.get(root).map_or(Ok(()), |format| Err(format.error(root))))
 }
 
 /// Fails if a remote file is a data file of a table. `listed` has all files below `prefix`.
 pub(super) fn check_remote(files: &[&str], prefix: &str, listed: &[String], cancel: &Cancel) -> io::Result<()> {
-    let folders: BTreeSet<&str> =
-        files.iter().filter(|file| is_data_file(Path::new(file))).flat_map(|file| ancestors(file)).collect();
-    if folders.is_empty() {
+    if !files.iter().any(|file| is_data_file(Path::new(file))) {
         return Ok(());
     }
-    let mut tables = BTreeMap::new();
-    for format in &FORMATS {
-        let folder = format!("/{}/", format.folder);
-        let markers = listed.iter().filter_map(|file| file.rsplit_once(&folder)).filter(|(_, file)| (format.is_marker)(file));
-        tables.extend(markers.map(|(root, _)| (root, format)));
-    }
-    match tables.into_iter().find(|(root, _)| folders.contains(root)) {
-        Some((root, format)) => Err(format.error(root)),
-        None => check_prefixes(&ancestors(prefix).skip(1).take(PROBED_LEVELS).collect::<Vec<_>>(), cancel),
-    }
+    check_listed(files.iter().copied(), listed.iter().map(String::as_str))?;
+    check_prefixes(&ancestors(prefix).skip(1).take(PROBED_LEVELS).collect::<Vec<_>>(), cancel)
 }
 
 /// Fails if a remote prefix is the root of a table. A prefix that cannot be listed passes, since access often ends at a folder.

@@ -1,6 +1,6 @@
 //! Several files as one table: their columns by name, those that folders called `key=value` stand for, and the name of the file.
 
-mod lake;
+pub(crate) mod lake;
 mod listing;
 mod load;
 mod narrowing;

@@ -3,6 +3,7 @@
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
 use stoa_columnstore::TableDef;
+use stoa_exec::MemoryBudget;
 use stoa_files::{Cancel, Options};
 use stoa_functions::internal::CastDialect;
 use stoa_plan::pipeline::{RecordFormat, SourceKind};
@@ -14,6 +15,7 @@ use super::fields::Fields;
 use super::input::{Input, unreadable};
 use super::json::Json;
 use super::mapping::Mapper;
+use super::memory::Memory;
 use super::part::{OpenText, Part};
 use super::{FileInput, Locate, Messages, Misfit, RecordSink, parquet, text};
 use crate::internal::FileSlice;
@@ -52,7 +54,8 @@ impl Decoder {
         access: &SourceAccess,
         cancel: &Cancel,
     ) -> Result<Decoder> {
-        Decoder::in_dialect(spec, CastDialect::default(), def, source, access, cancel)
+        let fields = Fields::new(spec, CastDialect::default(), def, Memory::new(MemoryBudget::new(usize::MAX)))?;
+        Decoder::of_fields(spec, fields, source, access, cancel)
     }
 
     pub(crate) fn of_task(
@@ -61,7 +64,8 @@ impl Decoder {
         access: &SourceAccess,
         ctx: &stoa_exec::QueryContext,
     ) -> Result<Decoder> {
-        Decoder::in_dialect(&task.format, task.dialect, def, &task.source, access, &Cancel(ctx.cancel.flag().clone()))
+        let fields = Fields::new(&task.format, task.dialect, def, Memory::new(ctx.memory.clone()))?;
+        Decoder::of_fields(&task.format, fields, &task.source, access, &Cancel(ctx.cancel.flag().clone()))
     }
 
     /// The most threads that may decode files at once.
@@ -74,15 +78,13 @@ impl Decoder {
         vec![]
     }
 
-    fn in_dialect(
+    fn of_fields(
         spec: &FormatSpec,
-        dialect: CastDialect,
-        def: &TableDef,
+        fields: Fields,
         source: &SourceSpec,
         access: &SourceAccess,
         cancel: &Cancel,
     ) -> Result<Decoder> {
-        let fields = Fields::new(spec, dialect, def)?;
         if !matches!(spec.format, RecordFormat::Avro { registry: Some(_), .. }) {
             refuse_registry_properties(source)?;
         }

@@ -16,6 +16,7 @@ use stoa_functions::internal::{CastDialect, CastRules};
 use stoa_plan::DataType;
 
 use super::Misfit;
+use super::memory::Memory;
 use crate::{Error, FieldSpec, FormatSpec, Result};
 
 /// Values, or the reason why one of them does not fit.
@@ -121,10 +122,11 @@ pub(super) struct Fields {
     /// See [`FormatSpec::implicit`].
     pub implicit: bool,
     pub casts: CastRules,
+    pub memory: Memory,
 }
 
 impl Fields {
-    pub fn new(spec: &FormatSpec, dialect: CastDialect, def: &TableDef) -> Result<Fields> {
+    pub fn new(spec: &FormatSpec, dialect: CastDialect, def: &TableDef, memory: Memory) -> Result<Fields> {
         let zone = Zone::parse(&spec.zone).map_err(|error| Error::Invalid(reason(error)))?;
         let casts = CastRules { dialect, zone };
         let table = stoa_exec::load_target(def, false).map_err(|error| Error::Invalid(error.to_string()))?;
@@ -132,7 +134,7 @@ impl Fields {
         let targets = targets.collect::<Result<Vec<_>>>()?;
         let fields: Vec<_> =
             targets.iter().map(|target| Field::new(&target.column.name, target.column.ty.clone(), true)).collect();
-        Ok(Fields { targets, schema: Arc::new(Schema::new(fields)), implicit: spec.implicit, casts })
+        Ok(Fields { targets, schema: Arc::new(Schema::new(fields)), implicit: spec.implicit, casts, memory })
     }
 }
 

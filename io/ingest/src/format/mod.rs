@@ -8,6 +8,7 @@ mod fields;
 mod input;
 mod json;
 mod mapping;
+mod memory;
 mod parquet;
 mod part;
 mod sink;
