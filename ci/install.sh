@@ -54,6 +54,8 @@ have_kafka_tools() {
         { pkg-config --exists openssl || install libssl-dev; } && { pkg-config --exists zlib || install zlib1g-dev; }
 }
 
+have_postgresql() { command -v initdb >/dev/null || compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || install postgresql; }
+
 # Installs packages of conda-forge into the folder $1.
 conda_install() {
     micromamba create --quiet --yes --prefix "$1" --override-channels --channel conda-forge "${@:2}"
@@ -94,7 +96,9 @@ install_deny() {
 
 install_pipelines() {
     have_kafka_tools && have openssl openssl && { [ -x "$tools/seaweedfs/bin/weed" ] || conda_install "$tools/seaweedfs" seaweedfs=4.18; } &&
-        pip_install "$tools/pipelines" pytest==9.2.0 PyMySQL==1.2.4 cryptography pyarrow boto3==1.45.11 'confluent-kafka[avro,schemaregistry]==2.16.2'
+        have javac default-jdk-headless && have mvn maven && have_postgresql &&
+        pip_install "$tools/pipelines" pytest==9.2.0 PyMySQL==1.2.4 cryptography pyarrow boto3==1.45.11 'confluent-kafka[avro,schemaregistry]==2.16.2' &&
+        "$tools/pipelines/bin/python" -B ci/pipelines/tests/apache_kafka.py
 }
 
 arm_target=aarch64-unknown-linux-gnu
@@ -131,7 +135,7 @@ install_differential() {
 
 install_oracles() {
     install_differential && have mariadb-tzinfo-to-sql mariadb-client && { [ -d /usr/share/zoneinfo ] || install tzdata; } &&
-        { command -v initdb >/dev/null || compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || install postgresql; } &&
+        have_postgresql &&
         { [ -x "$tools/mysql/bin/mysqld" ] || conda_install "$tools/mysql" mysql-server=9.6.0; } &&
         pip_install "$tools/oracles" pytest==9.2.0 'psycopg[binary]==3.3.11' duckdb==2.0.1 pytz "${drivers[@]}"
 }

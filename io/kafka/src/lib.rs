@@ -5,6 +5,7 @@
 
 #![cfg(feature = "librdkafka")]
 
+mod chunk;
 mod config;
 mod native;
 mod pool;
@@ -14,6 +15,7 @@ mod state;
 use std::sync::Arc;
 use std::time::Duration;
 
+use stoa_ingest::internal::{self, ChunkSink, Request, read_values};
 use stoa_ingest::source::kafka::{Cancelled, Client, MessageSink, Settings, TopicState, use_client};
 use stoa_ingest::{OffsetRange, Result, SliceProgress};
 
@@ -43,6 +45,16 @@ impl Client for Librdkafka {
         cancelled: Cancelled<'_>,
         sink: MessageSink<'_>,
     ) -> Result<SliceProgress> {
-        pool::with_consumer(settings, Some(range.partition), |consumer| read::read(consumer, range, cancelled, sink))
+        read_values(range, sink, |request, sink| self.fetch(settings, request, cancelled, sink))
+    }
+
+    fn fetch(
+        &self,
+        settings: &Arc<Settings>,
+        request: Request<'_>,
+        cancelled: Cancelled<'_>,
+        sink: ChunkSink<'_>,
+    ) -> Result<internal::SliceProgress> {
+        pool::with_consumer(settings, Some(request.range.partition), |consumer| read::read(consumer, request, cancelled, sink))
     }
 }

@@ -5,48 +5,44 @@
 
 use std::time::Instant;
 
-use stoa_ingest::format::Messages;
-use stoa_ingest::source::kafka::{Cancelled, MessageSink};
-use stoa_ingest::{Error, OffsetRange, Result, SliceProgress};
+use stoa_ingest::internal::{ChunkSink, Request, SliceProgress};
+use stoa_ingest::source::kafka::Cancelled;
+use stoa_ingest::{Error, OffsetRange, Result};
 
-use crate::native::{Code, Consumer, Failure, Fetch};
+use crate::chunk::Chunk;
+use crate::native::{Code, Consumer, Failure, Fetch, Message};
 use crate::{POLL_INTERVAL, state};
 
-const CHUNK_BYTES: usize = 1 << 20;
-const CHUNK_MESSAGES: usize = 8192;
 /// Events that only tell how far fetching has come. Brokers return an oversized message whole, but the library suspects one after ten
 /// fetches without a message, as when compaction has left only empty record batches.
 const POSITION_EVENTS: [Code; 2] = [Code::RD_KAFKA_RESP_ERR__PARTITION_EOF, Code::RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE];
 
 pub(crate) fn read(
     consumer: &Consumer,
-    range: &OffsetRange,
+    request: Request<'_>,
     cancelled: Cancelled<'_>,
-    sink: MessageSink<'_>,
+    sink: ChunkSink<'_>,
 ) -> Result<SliceProgress> {
     if !consumer.knows_topic() {
         state::leaders(consumer, cancelled)?;
     }
+    let range = request.range;
     let mut reader = Reader {
         consumer,
         range,
         cancelled,
-        chunk: Messages { partition: range.partition, ..Messages::default() },
+        chunk: Chunk::new(range.partition, request.wants_attributes),
         progress: SliceProgress { next_offset: range.offsets.start, ..SliceProgress::default() },
     };
     let fetch = Fetch::start(consumer, range.partition, range.offsets.start)?;
     while reader.progress.next_offset < range.offsets.end && reader.progress.bytes < range.max_bytes.max(1) {
-        if reader.chunk.bytes.len() >= CHUNK_BYTES || reader.chunk.entries.len() >= CHUNK_MESSAGES {
-            sink(&reader.chunk)?;
-            reader.chunk.bytes.clear();
-            reader.chunk.entries.clear();
+        if reader.chunk.is_full() {
+            reader.chunk.flush(sink)?;
         }
         reader.advance(&fetch)?;
     }
     drop(fetch);
-    if !reader.chunk.entries.is_empty() {
-        sink(&reader.chunk)?;
-    }
+    reader.chunk.flush(sink)?;
     Ok(reader.progress)
 }
 
@@ -54,7 +50,7 @@ struct Reader<'a> {
     consumer: &'a Consumer,
     range: &'a OffsetRange,
     cancelled: Cancelled<'a>,
-    chunk: Messages,
+    chunk: Chunk,
     progress: SliceProgress,
 }
 
@@ -66,7 +62,7 @@ impl Reader<'_> {
         while !(self.cancelled)() {
             match fetch.poll(POLL_INTERVAL) {
                 Some(message) => match message.value() {
-                    Ok(value) => self.push(message.offset(), value),
+                    Ok(value) => self.push(&message, value)?,
                     Err(failure) if POSITION_EVENTS.contains(&failure.code) => self.skip_to(message.offset()),
                     Err(failure) => return Err(self.error(failure)),
                 },
@@ -86,18 +82,14 @@ impl Reader<'_> {
         Err(Error::Cancelled)
     }
 
-    fn push(&mut self, offset: i64, value: Option<&[u8]>) {
+    fn push(&mut self, message: &Message<'_>, value: Option<&[u8]>) -> Result<()> {
+        let offset = message.offset();
         if (self.progress.next_offset..self.range.offsets.end).contains(&offset) {
-            if let Some(value) = value {
-                let start = self.chunk.bytes.len();
-                self.chunk.bytes.extend_from_slice(value);
-                self.chunk.entries.push((offset, start..self.chunk.bytes.len()));
-                self.progress.bytes += value.len() as u64;
-            } else {
-                self.progress.tombstones += 1;
-            }
+            self.progress.bytes += self.chunk.push(message, value).map_err(|failure| self.error(failure))? as u64;
+            self.progress.tombstones += u64::from(value.is_none());
         }
         self.skip_to(offset.saturating_add(1));
+        Ok(())
     }
 
     fn skip_to(&mut self, offset: i64) {

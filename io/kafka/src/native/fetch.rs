@@ -1,13 +1,14 @@
 //! Fetches one partition from an explicit offset, without a consumer group.
 
-use std::ffi::c_int;
+use std::ffi::{CStr, c_int};
 use std::marker::PhantomData;
+use std::ptr::{null, null_mut};
 use std::time::Duration;
 
 use rdkafka::{Offset, TopicPartitionList, bindings as sys};
 use stoa_ingest::Result;
 
-use super::{Consumer, Failure, Owned, SUCCESS, created, known, millis, slice, string};
+use super::{Code, Consumer, Failure, Owned, SUCCESS, created, known, millis, slice, string};
 
 /// A running fetch. Dropping it stops the fetch and frees the prefetched messages with the queue.
 pub(crate) struct Fetch<'a> {
@@ -81,6 +82,42 @@ impl Message<'_> {
     pub fn offset(&self) -> i64 {
         // SAFETY: the message is live.
         unsafe { (*self.raw.pointer).offset }
+    }
+
+    pub fn key(&self) -> Option<&[u8]> {
+        // SAFETY: the message is live, and owns its key.
+        unsafe {
+            let (key, length) = ((*self.raw.pointer).key, (*self.raw.pointer).key_len);
+            (!key.is_null()).then(|| slice(key.cast::<u8>().cast_const(), length))
+        }
+    }
+
+    /// Milliseconds since the Unix epoch.
+    pub fn timestamp(&self) -> Option<i64> {
+        let mut kind = sys::rd_kafka_timestamp_type_t::RD_KAFKA_TIMESTAMP_NOT_AVAILABLE;
+        // SAFETY: the message is live.
+        let time = unsafe { sys::rd_kafka_message_timestamp(self.raw.pointer, &raw mut kind) };
+        (time != -1 && kind != sys::rd_kafka_timestamp_type_t::RD_KAFKA_TIMESTAMP_NOT_AVAILABLE).then_some(time)
+    }
+
+    /// Passes the name and the value of each header to `visit`.
+    pub fn for_each_header(&self, mut visit: impl FnMut(&[u8], Option<&[u8]>)) -> std::result::Result<(), Failure> {
+        let (mut headers, mut name, mut value, mut length, mut index) = (null_mut(), null(), null(), 0, 0);
+        // SAFETY: the message is live and owns its headers. A name is a C string, and a value is null or has the returned length.
+        unsafe {
+            match sys::rd_kafka_message_headers(self.raw.pointer, &raw mut headers) {
+                SUCCESS => {}
+                Code::RD_KAFKA_RESP_ERR__NOENT => return Ok(()),
+                _ => {
+                    return Err(Failure { code: Code::RD_KAFKA_RESP_ERR__BAD_MSG, reason: "invalid message headers".to_owned() });
+                }
+            }
+            while sys::rd_kafka_header_get_all(headers, index, &raw mut name, &raw mut value, &raw mut length) == SUCCESS {
+                visit(CStr::from_ptr(name).to_bytes(), (!value.is_null()).then(|| slice(value.cast::<u8>(), length)));
+                index += 1;
+            }
+        }
+        Ok(())
     }
 
     /// The value, or `None` for a tombstone.

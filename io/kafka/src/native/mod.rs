@@ -13,7 +13,7 @@ use stoa_ingest::source::kafka::Settings;
 use stoa_ingest::{Error, Result};
 
 pub(crate) use consumer::Consumer;
-pub(crate) use fetch::Fetch;
+pub(crate) use fetch::{Fetch, Message};
 pub(crate) use requests::{Reply, Requests};
 
 pub(crate) type Code = sys::rd_kafka_resp_err_t;

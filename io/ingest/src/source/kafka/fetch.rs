@@ -2,8 +2,9 @@
 
 use std::ops::Range;
 
+use super::MessageSink;
 use crate::format::Messages;
-use crate::{OffsetRange, Result};
+use crate::{OffsetRange, Result, SliceProgress, internal};
 
 /// What to read from a partition.
 #[derive(Clone, Copy, Debug)]
@@ -18,6 +19,18 @@ pub struct Request<'a> {
 
 /// Receives consecutive messages. With attributes, a chunk may consist of tombstones only.
 pub type ChunkSink<'a> = &'a mut dyn FnMut(&Messages, &Attributes) -> Result<()>;
+
+/// Implements a `read` method with the corresponding `fetch`.
+///
+/// # Errors
+/// Those of `fetch`.
+pub fn read_values(
+    range: &OffsetRange,
+    sink: MessageSink<'_>,
+    fetch: impl FnOnce(Request<'_>, ChunkSink<'_>) -> Result<internal::SliceProgress>,
+) -> Result<SliceProgress> {
+    fetch(Request { range, epoch: None, wants_attributes: false }, &mut |messages, _| sink(messages)).map(SliceProgress::of)
+}
 
 /// The keys, headers and timestamps of consecutive messages, including tombstones.
 #[derive(Debug, Default)]

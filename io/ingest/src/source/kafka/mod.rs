@@ -9,6 +9,7 @@ pub use settings::Settings;
 
 use super::SourceAccess;
 use crate::format::Messages;
+use crate::internal::{self, Attributes, ChunkSink, Request, read_values};
 use crate::{Error, OffsetRange, Result, SliceProgress, SourceSpec};
 
 /// Tells a waiting call that it should end with [`Error::Cancelled`].
@@ -42,6 +43,25 @@ pub trait Client: Send + Sync {
         cancelled: Cancelled<'_>,
         sink: MessageSink<'_>,
     ) -> Result<SliceProgress>;
+
+    /// As [`Client::read`], with leader epochs and attributes.
+    ///
+    /// # Errors
+    /// As that method, or if the client lacks attributes that are wanted.
+    #[doc(hidden)]
+    fn fetch(
+        &self,
+        settings: &Arc<Settings>,
+        request: Request<'_>,
+        cancelled: Cancelled<'_>,
+        sink: ChunkSink<'_>,
+    ) -> Result<internal::SliceProgress> {
+        if request.wants_attributes {
+            return Err(Error::Invalid("the Kafka client of this program reads only the values of messages".to_owned()));
+        }
+        self.read(settings, request.range, cancelled, &mut |messages| sink(messages, &Attributes::default()))
+            .map(SliceProgress::current)
+    }
 }
 
 static CLIENT: OnceLock<&'static dyn Client> = OnceLock::new();
@@ -120,12 +140,19 @@ impl Topic {
     /// As [`Topic::read`], with leader epochs and attributes.
     pub(crate) fn fetch(
         &self,
-        request: fetch::Request<'_>,
+        request: Request<'_>,
         cancelled: Cancelled<'_>,
-        sink: fetch::ChunkSink<'_>,
-    ) -> Result<crate::internal::SliceProgress> {
-        self.read(request.range, cancelled, &mut |messages| sink(messages, &fetch::Attributes::default()))
-            .map(SliceProgress::current)
+        sink: ChunkSink<'_>,
+    ) -> Result<internal::SliceProgress> {
+        let range = request.range;
+        if range.offsets.start < 0 {
+            // The protocol gives negative offsets meanings such as "the end".
+            return Err(Error::Invalid(format!("partition {}: offset {} is negative", range.partition, range.offsets.start)));
+        }
+        if range.offsets.is_empty() {
+            return Ok(internal::SliceProgress { next_offset: range.offsets.start, ..internal::SliceProgress::default() });
+        }
+        client()?.fetch(&self.settings, request, cancelled, sink)
     }
 
     /// Passes the committed messages of a range to `sink`. The result has `next_offset`, `bytes` and `tombstones`.
@@ -133,13 +160,6 @@ impl Topic {
     /// # Errors
     /// As [`Topic::state`], if the offsets no longer exist, or if `sink` fails.
     pub fn read(&self, range: &OffsetRange, cancelled: Cancelled<'_>, sink: MessageSink<'_>) -> Result<SliceProgress> {
-        if range.offsets.start < 0 {
-            // The protocol gives negative offsets meanings such as "the end".
-            return Err(Error::Invalid(format!("partition {}: offset {} is negative", range.partition, range.offsets.start)));
-        }
-        if range.offsets.is_empty() {
-            return Ok(SliceProgress { next_offset: range.offsets.start, ..SliceProgress::default() });
-        }
-        client()?.read(&self.settings, range, cancelled, sink)
+        read_values(range, sink, |request, sink| self.fetch(request, cancelled, sink))
     }
 }
