@@ -6,4 +6,5 @@ pub use crate::position::{Edges, FilePosition, Fingerprint, RecordPosition, Resu
 pub use crate::reader::{BatchReader, SliceReader};
 pub use crate::slice::{FileSlice, Report, Slice, SliceProgress};
 pub use crate::source::kafka::fetch::*;
+pub use crate::source::tracking::*;
 pub use crate::task::Task;

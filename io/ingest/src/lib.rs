@@ -3,8 +3,6 @@
 //! A batch is a list of [`Slice`]s. A source reads a slice, a format decodes its records into fields, and a transform turns these into rows
 //! of the target table. The [`Report`] says how far each slice was read and which records were rejected. Nothing here stores offsets.
 
-#![forbid(unsafe_code)]
-
 pub mod codec;
 mod compat;
 mod error;

@@ -228,6 +228,13 @@ pub enum Statement {
     },
     /// `ALTER TABLE` with a SORT KEY or SHARD KEY clause.
     AlterKeys(Alter, Box<StorageKeys>),
+    /// `ALTER PIPELINE ... SKIP FILE`.
+    SkipPipelineFile {
+        /// The pipeline.
+        name: String,
+        /// The file whose unloaded bytes are skipped.
+        file: String,
+    },
 }
 
 /// What is done with a savepoint of a transaction, which has a name.
@@ -282,6 +289,7 @@ impl Statement {
             Statement::RenameTables(pairs) => pairs.iter_mut().flat_map(|(from, to)| [from, to]).collect(),
             Statement::CreateSequence(sequence) => vec![&mut sequence.name],
             Statement::Recycle(statement) => statement.table_names_mut(),
+            Statement::SkipPipelineFile { name, .. } => vec![name],
             Statement::Pipeline(statement) => statement.names_mut(),
             Statement::MaterializedView(statement) => statement.names_mut(),
             Statement::Insert(Insert { table, .. })
@@ -346,6 +354,7 @@ impl Statement {
             Statement::Pipeline(statement) => statement.changes_catalog(),
             Statement::MaterializedView(statement) => !matches!(statement, MaterializedViewStatement::Refresh { .. }),
             Statement::Query(_)
+            | Statement::SkipPipelineFile { .. }
             | Statement::CreateTemporaryView { .. }
             | Statement::Explain { .. }
             | Statement::Insert(_)

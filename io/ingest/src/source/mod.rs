@@ -10,6 +10,7 @@ mod s3;
 mod settings;
 #[cfg(test)]
 mod tests;
+pub(crate) mod tracking;
 mod watch;
 
 use stoa_files::Cancel;

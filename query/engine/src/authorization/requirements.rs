@@ -72,6 +72,8 @@ impl Requirements<'_> {
             Statement::Admin(command) => self.check_command(command),
             Statement::Recycle(statement) => self.check_recycle(statement),
             Statement::Pipeline(statement) => self.check_pipeline_statement(statement),
+            // The privileges depend on the stored pipeline.
+            Statement::SkipPipelineFile { .. } => Ok(()),
         }
     }
 

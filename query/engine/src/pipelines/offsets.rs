@@ -94,21 +94,44 @@ fn file_source(runner: &Runner) -> Result<FileSource> {
     }
 }
 
-/// Forgets a file, so that it is loaded again if it exists. A path may be relative to the pipeline's folder or the working directory.
-pub(crate) fn drop_file(writes: &Writes, pipeline: &Pipeline, name: &str, cancel: &CancelToken) -> Result<()> {
-    let mut runner = Runner::new(writes, pipeline, Mode::Inspect);
-    let source = file_source(&runner)?;
+/// The names that a statement can mean. A path may be relative to the pipeline's folder or the working directory.
+fn possible_names(runner: &Runner, source: &FileSource, name: &str) -> Vec<String> {
     let mut names = vec![name.to_owned()];
     if let Some(root) = source.root() {
         let paths = std::iter::once(root.join(name)).chain(runner.store.source_access().check_path(name.as_ref()));
         names.extend(paths.filter_map(|path| std::path::absolute(path).ok()?.into_os_string().into_string().ok()));
     }
+    names
+}
+
+fn no_file(pipeline: &Pipeline, name: &str) -> Error {
+    Error::Invalid(format!("pipeline '{}' has no file '{name}': see information_schema.pipelines_files", pipeline.name))
+}
+
+/// Skips the unloaded bytes of a file.
+pub(crate) fn skip_file(writes: &Writes, pipeline: &Pipeline, name: &str, cancel: &CancelToken) -> Result<()> {
+    let mut runner = Runner::new(writes, pipeline, Mode::Inspect);
+    let source = file_source(&runner)?;
+    let names = possible_names(&runner, &source, name);
+    runner.edit(cancel, &|state, change| {
+        set_files(&source, &PipelineOffsets::Latest, state, change, cancel)?;
+        change.files.retain(|known| names.contains(&known.file.name));
+        if change.is_empty() { Err(no_file(pipeline, name)) } else { Ok(()) }
+    })?;
+    drop(runner.survey(cancel));
+    Ok(())
+}
+
+/// Forgets a file, so that it is loaded again if it exists.
+pub(crate) fn drop_file(writes: &Writes, pipeline: &Pipeline, name: &str, cancel: &CancelToken) -> Result<()> {
+    let mut runner = Runner::new(writes, pipeline, Mode::Inspect);
+    let source = file_source(&runner)?;
+    let names = possible_names(&runner, &source, name);
     runner.edit(cancel, &|state, change| {
         if let Some(known) = names.iter().find_map(|name| state.files.get(name)) {
             change.removed_files.push(known.clone());
         } else if !source.list(&Cancel(cancel.flag().clone()))?.iter().any(|listed| names.contains(&listed.file.name)) {
-            let message = format!("pipeline '{}' has no file '{name}': see information_schema.pipelines_files", pipeline.name);
-            return Err(Error::Invalid(message));
+            return Err(no_file(pipeline, name));
         }
         Ok(())
     })?;

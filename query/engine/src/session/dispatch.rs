@@ -194,6 +194,7 @@ impl Dispatcher {
             Statement::MaterializedView(statement) => done(materialized_views::run(self.writes(), statement, cancel)?),
             Statement::Recycle(statement) => recycle::run(self.writes(), statement, cancel),
             Statement::Pipeline(statement) => self.run_pipeline_statement(statement, cancel),
+            Statement::SkipPipelineFile { name, file } => self.skip_pipeline_file(name, file, cancel),
             Statement::DropTemporaryTable { .. } => return self.dispatch(statement, "", cancel, progress, out),
             Statement::DropIndex { names, table, if_exists } => {
                 done(self.drop_indexes((names, table.as_deref(), *if_exists), cancel, progress)?)

@@ -62,7 +62,7 @@ impl Statement {
             | Statement::DropTemporaryTable { .. }
             | Statement::Optimize { .. } => Access::Ddl,
             Statement::Recycle(Recycle::Show(_)) => Access::Read,
-            Statement::Recycle(Recycle::DropTables { .. }) => Access::Ddl,
+            Statement::Recycle(Recycle::DropTables { .. }) | Statement::SkipPipelineFile { .. } => Access::Ddl,
             Statement::Recycle(_) | Statement::Kill { .. } => Access::Admin,
             Statement::Pipeline(statement) => statement.access(),
             Statement::Admin(command) => match command.effect() {

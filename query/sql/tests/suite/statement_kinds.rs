@@ -41,7 +41,7 @@ kinds! {
     DropSequence: Statement::DropSequence { .. },
     Admin: Statement::Admin { .. } | Statement::Kill { .. },
     Recycle: Statement::Recycle { .. },
-    Pipeline: Statement::Pipeline { .. },
+    Pipeline: Statement::Pipeline { .. } | Statement::SkipPipelineFile { .. },
     Begin: Statement::Begin { .. } | Statement::BeginIsolated { .. },
     Savepoint: Statement::Savepoint { .. },
     CheckTable: Statement::CheckTable { .. },

@@ -14,7 +14,20 @@ use crate::{Error, Outcome, PipelineAccess, Result, count};
 
 impl Dispatcher {
     pub(crate) fn run_pipeline_statement(&self, statement: &PipelineStatement, cancel: &CancelToken) -> Result<Outcome> {
-        if !matches!(statement, PipelineStatement::Test { .. } | PipelineStatement::ShowCreate { .. }) {
+        let is_ddl = !matches!(statement, PipelineStatement::Test { .. } | PipelineStatement::ShowCreate { .. });
+        let (writes, name) = self.pipeline_session(statement.name().unwrap_or_default(), is_ddl, cancel)?;
+        execute(&writes, statement, name, self.cx().client_dialect(), cancel)
+    }
+
+    pub(crate) fn skip_pipeline_file(&self, name: &str, file: &str, cancel: &CancelToken) -> Result<Outcome> {
+        let (writes, name) = self.pipeline_session(name, true, cancel)?;
+        offsets::skip_file(&writes, &loadable(&writes, name)?, file, cancel)?;
+        Ok(Outcome::Done(format!("pipeline {name} altered")))
+    }
+
+    /// A session on the database of a pipeline, and the pipeline's name in it.
+    fn pipeline_session<'a>(&self, name: &'a str, is_ddl: bool, cancel: &CancelToken) -> Result<(Writes, &'a str)> {
+        if is_ddl {
             if self.transactions().in_transaction() && !self.transactions().ddl_commits() {
                 return Err(Error::Invalid("this statement cannot run inside a transaction: COMMIT or ROLLBACK first".into()));
             }
@@ -22,13 +35,12 @@ impl Dispatcher {
         }
         let deployment = self.store().deployment();
         deployment.catch_up(deployment.version());
-        let TableName { database, table: name } = TableName::decode(statement.name().unwrap_or_default());
+        let TableName { database, table: name } = TableName::decode(name);
         let home = self.on_database(database.unwrap_or(self.store().database_name()))?;
         // A batch behaves as in the background: it sees neither the client's transaction nor its temporary tables.
         let mut writes = home.writes.scoped(|names| (names.temporary, names.cx.client.mysql) = (names.no_temporary(), false));
         (writes.queries.transactions.open, writes.queries.transactions.mode) = Default::default();
-        let dialect = self.cx().client_dialect();
-        execute(&writes, statement, name, dialect, cancel)
+        Ok((writes, name))
     }
 }
 
@@ -58,11 +70,7 @@ fn execute(
     cancel: &CancelToken,
 ) -> Result<Outcome> {
     let store = writes.store();
-    let controlled = || -> Result<Pipeline> {
-        let pipeline = visible(writes, name)?;
-        pipeline.check(store, PipelineAccess::Control).map(|()| pipeline)
-    };
-    let loadable = || controlled().and_then(|pipeline| pipeline.check_privileges(store).map(|()| pipeline));
+    let loadable = || loadable(writes, name);
     let altered = |(): ()| format!("pipeline {name} altered");
     let message = match statement {
         PipelineStatement::Create { or_replace, if_not_exists, definition, .. } => {
@@ -74,7 +82,7 @@ fn execute(
         PipelineStatement::DropOrphanFiles { .. } => offsets::drop_orphan_files(writes, &loadable()?, cancel).map(altered),
         PipelineStatement::Drop { if_exists, .. } => ddl::drop_pipeline(writes, name, *if_exists, cancel),
         PipelineStatement::Start { if_not_running, .. } => control::start(writes, &loadable()?, *if_not_running),
-        PipelineStatement::Stop { if_running, .. } => control::stop(writes, &controlled()?, *if_running, cancel),
+        PipelineStatement::Stop { if_running, .. } => control::stop(writes, &controlled(writes, name)?, *if_running, cancel),
         PipelineStatement::StartAll => control::start_all(writes, all_controlled(writes)?),
         PipelineStatement::StopAll => control::stop_all(writes, all_controlled(writes)?, cancel),
         PipelineStatement::ClearErrors => {
@@ -113,6 +121,16 @@ fn visible(writes: &Writes, name: &str) -> Result<Pipeline> {
         return Err(Error::Denied(format!("permission denied: pipeline '{name}' requires a privilege on its table")));
     }
     Ok(pipeline)
+}
+
+fn controlled(writes: &Writes, name: &str) -> Result<Pipeline> {
+    let pipeline = visible(writes, name)?;
+    pipeline.check(writes.store(), PipelineAccess::Control).map(|()| pipeline)
+}
+
+fn loadable(writes: &Writes, name: &str) -> Result<Pipeline> {
+    let pipeline = controlled(writes, name)?;
+    pipeline.check_privileges(writes.store()).map(|()| pipeline)
 }
 
 /// The pipelines that SHOW PIPELINES lists. Fails unless the user may control all of them.

@@ -36,6 +36,11 @@ pub(super) fn statement(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<S
     let mut cursor = Cursor::new(&tokens);
     let verb = cursor.peek_word().unwrap_or_default();
     cursor.next();
+    if verb == "ALTER"
+        && let Some(skip) = skip_file(cursor.clone())?
+    {
+        return Ok(skip);
+    }
     let statement = match verb.as_str() {
         "CREATE" => create::create(&mut cursor, lines)?,
         "START" | "STOP" if cursor.take("ALL") => {
@@ -48,6 +53,18 @@ pub(super) fn statement(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<S
     settings::refuse_unsupported(&cursor)?;
     cursor.expect_end()?;
     Ok(Statement::Pipeline(Box::new(statement)))
+}
+
+/// The rest of `ALTER PIPELINE name SKIP FILE 'file'`, unless it is another form of ALTER.
+fn skip_file(mut cursor: Cursor<'_>) -> Result<Option<Statement>, SqlError> {
+    cursor.expect("PIPELINE")?;
+    let name = cursor.table()?;
+    if !cursor.take_two("SKIP", "FILE") {
+        return Ok(None);
+    }
+    let file = string(&mut cursor)?;
+    cursor.expect_end()?;
+    Ok(Some(Statement::SkipPipelineFile { name, file }))
 }
 
 /// The rest of `verb PIPELINE ...`.
@@ -98,7 +115,7 @@ fn alter(cursor: &mut Cursor<'_>) -> Result<PipelineStatement, SqlError> {
     }
     settings::refuse_unsupported(cursor)?;
     if !cursor.take("SET") {
-        return Err(cursor.error("expected SET, DROP FILE or DROP ORPHAN FILES"));
+        return Err(cursor.error("expected SET, SKIP FILE, DROP FILE or DROP ORPHAN FILES"));
     }
     let mut changes = vec![];
     loop {
