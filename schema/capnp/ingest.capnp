@@ -13,6 +13,27 @@ struct Task {
   batchId @8 :UInt64;
   dialect @9 :UInt8;         # the flags of the assignment cast; other than 0 needs feature level 2
   root @10 :List(Text);      # the path of the records in a JSON document
+  stream @11 :Stream;        # optional; needs feature level 2
+}
+
+# The fields of `key` and the attributes are slots after the fields of the format.
+struct Stream {
+  key @0 :Format;            # optional
+  attributes @1 :List(Attribute);
+  deleteWhen @2 :List(UInt32);   # the slot of the condition, if any
+  tombstonesDelete @3 :Bool;
+  isDebezium @4 :Bool;
+}
+
+struct Attribute {
+  union {
+    key @0 :Void;
+    header @1 :Text;
+    headers @2 :Void;
+    timestamp @3 :Void;
+    partition @4 :Void;
+    offset @5 :Void;
+  }
 }
 
 struct Property {
@@ -148,6 +169,7 @@ struct SliceProgress {
   tombstones @4 :UInt64;
   end @5 :FilePosition;      # optional
   leaderEpoch @6 :Int32 = -1;
+  deletions @7 :UInt64;      # the part of `rows` that deletes
 }
 
 enum RejectKind {

@@ -585,6 +585,7 @@ struct WriteOperator {
   nextval @5 :List(UInt32);  # columns that always get a generated value; their ranges follow those of the auto-increment columns
   changed @6 :List(UInt32);  # the columns that updates may change, ascending; empty: all
   projected @7 :Bool;        # the input of the only step, an update, has just these columns. Needs feature level 2
+  deletions @8 :Bool;        # all steps are upserts whose input ends with a flag: delete the row with this primary key. Needs feature level 2
 }
 
 struct WriteStep {

@@ -5,6 +5,6 @@ pub use super::cast::AssignmentCast;
 pub use super::checked_target::{CheckedTarget, as_integers, id_collision};
 pub use super::host::{RowMap, WriteError, WriteHost};
 pub use super::operator::{Operator, Reports, Returns};
-pub use super::program::{ProgramOptions, WriteProgram, input_shape};
+pub use super::program::{ProgramOptions, WriteProgram, change_shape, input_shape};
 pub use super::rules::stages::runs_in_stages;
 pub use super::small::{SmallExecution, SmallProgram};

@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch, new_null_array};
+use arrow::datatypes::DataType;
 use stoa_columnstore::internal::ColumnRules;
-use stoa_columnstore::{RowNames, TableDef};
+use stoa_columnstore::{BitmapIndex, ColumnDef, RowNames, TableDef};
 use stoa_plan::Query;
 use stoa_plan::write::internal::{Casts, ChangedColumns, split_casts};
-use stoa_plan::write::{IdRule, RowRules, WriteKind, WriteStep};
+use stoa_plan::write::{ConflictAction, IdRule, RowRules, WriteKind, WriteStep};
 
 use super::bad_row::{Piece, Stop, conformed, through};
 use super::cast::AssignmentCast;
@@ -35,7 +36,7 @@ pub struct ProgramOptions {
 /// See the module.
 pub struct WriteProgram {
     pub(super) def: Arc<TableDef>,
-    /// The columns that its rows have: all of the table, or the projected ones.
+    /// The columns that its rows have: see [`input_shape`].
     pub(super) shape: Arc<TableDef>,
     pub(super) changed: ChangedColumns,
     /// The table, whose computed columns may be NULL until they are computed. `None` if it has no such stage.
@@ -50,11 +51,23 @@ pub struct WriteProgram {
 /// The columns of the rows that an operator on a table receives.
 #[must_use]
 pub fn input_shape(def: &Arc<TableDef>, changed: &ChangedColumns) -> Arc<TableDef> {
+    if changed.has_deletions {
+        return Arc::new(change_shape(def));
+    }
     if !changed.is_projected {
         return def.clone();
     }
     let columns = changed.ordinals.iter().map(|at| def.columns[*at as usize].clone()).collect();
     Arc::new(TableDef { name: def.name.clone(), columns, ..TableDef::default() })
+}
+
+/// The columns of rows that are upserted or, if the last column is true, deleted by their primary key.
+#[must_use]
+pub fn change_shape(def: &TableDef) -> TableDef {
+    let mut columns = Vec::from_iter(def.columns.iter().map(|column| ColumnDef { nullable: true, ..column.clone() }));
+    let (name, sql_type) = ("$deletes".to_owned(), "BOOLEAN".to_owned());
+    columns.push(ColumnDef { name, ty: DataType::Boolean, nullable: false, bitmap_index: BitmapIndex::default(), sql_type });
+    TableDef { name: def.name.clone(), columns, shard_key: def.shard_key.clone(), ..TableDef::default() }
 }
 
 /// A compiled [`WriteStep`].
@@ -119,6 +132,12 @@ impl WriteProgram {
         if !are_columns || (changed.is_projected && !(is_plain_update && assigned_ids.is_empty() && old_columns.is_empty())) {
             return Err(malformed("changed columns that do not match its table"));
         }
+        let takes_deletions = |step: &WriteStep| {
+            matches!(step.kind, WriteKind::Upsert(on) if on.action != ConflictAction::UpdateOnce) && step.rules.is_none()
+        };
+        if changed.has_deletions && (def.unique_keys.is_empty() || !steps.iter().all(takes_deletions)) {
+            return Err(malformed("deletions that do not match its steps"));
+        }
         let shape = input_shape(&def, &changed);
         let steps = steps.iter().map(|step| Step::compile(step, &def, ctx)).collect::<crate::Result<Vec<_>>>()?;
         let computes = |step: &Step| step.rules.is_some() || step.set_list.as_ref().is_some_and(|set| set.rules.is_some());
@@ -146,7 +165,7 @@ impl WriteProgram {
 
     /// The positions of the address and of those columns in the rows of an update.
     pub(super) fn changed_positions(&self) -> Vec<usize> {
-        let ChangedColumns { ordinals, is_projected } = &self.changed;
+        let ChangedColumns { ordinals, is_projected, .. } = &self.changed;
         if *is_projected || ordinals.is_empty() {
             return (0..=self.shape.columns.len()).collect();
         }
@@ -206,7 +225,7 @@ impl WriteProgram {
             return Err(malformed("unexpected columns").into());
         }
         // A refused row must not advance a sequence.
-        if step.rules.is_some() || !step.ids.is_empty() || !passed.is_empty() {
+        if !self.changed.has_deletions && (step.rules.is_some() || !step.ids.is_empty() || !passed.is_empty()) {
             rows = through(&rows, |rows| self.given::<E>(step.rules.as_ref(), &step.ids, rows))?;
         }
         for &(ordinal, _) in &step.ids {
@@ -259,7 +278,12 @@ impl WriteProgram {
         };
         let (allocated, collided) = (|| host.allocated_ids(), |ordinal: usize, id: i64| host.id_collision(ordinal, id));
         let mut target = CheckedTarget::new(target, &allocated, &collided);
-        Upsert { on_conflict, assign: &assign, ctx: host.context() }.run(&mut target, &self.def, input, written)
+        Upsert { on_conflict, assign: &assign, ctx: host.context() }.run_shaped(
+            &mut target,
+            (&self.def, &self.shape),
+            input,
+            written,
+        )
     }
 
     /// Evaluates the SET list of an upsert, as [`super::Assign`] describes.

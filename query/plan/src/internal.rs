@@ -6,6 +6,7 @@ pub use crate::copies::evaluate_copies_once;
 pub use crate::cost::{COSTS, CostModel};
 pub use crate::distribute::local::distribute_locally;
 pub use crate::distribute::old_leaves::distribute_at_level;
+pub use crate::message::MessageAttribute;
 pub use crate::optimizer::estimate::CommonValues;
 pub use crate::optimizer::estimate::sampled::{SAMPLE_ROWS, SampleRequest, Sampled};
 pub use crate::optimizer::limit_pushdown::page_bounds;

@@ -30,6 +30,7 @@ pub mod ir;
 pub mod keys;
 mod lambda;
 pub mod materialized;
+mod message;
 mod nameless;
 pub mod names;
 pub mod optimizer;

@@ -27,7 +27,7 @@ impl ClusterTransaction {
         let (write, def) = (batch.write, self.def(&batch.write.table)?);
         let Some(leaves) = self.leaves_of(write) else { return Ok(None) };
         self.participants.will_read(&leaves)?;
-        let setup = self.write_setup(write, &Default::default(), &def, cancel)?;
+        let setup = self.write_setup(write, &session.changed_columns(), &def, cancel)?;
         let open = self.open_write(
             write,
             &leaves,

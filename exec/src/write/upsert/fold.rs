@@ -5,7 +5,7 @@
 
 use std::collections::HashMap;
 
-use arrow::array::{Array, ArrayRef, RecordBatch, UInt32Array, UInt64Array, make_comparator};
+use arrow::array::{Array, ArrayRef, BooleanArray, RecordBatch, UInt32Array, UInt64Array, make_comparator};
 use arrow::compute::{SortOptions, interleave, take_arrays};
 use stoa_columnstore::{RowNames, TableDef, conform};
 use stoa_plan::write::ConflictAction;
@@ -28,6 +28,8 @@ struct Slot {
     /// The last input row that inserted or matched it.
     input: Option<usize>,
     deferred_updates: usize,
+    /// An input row has deleted it. It keeps its version until its deferred updates have run, since they may fail or move its key.
+    is_deleted: bool,
 }
 
 pub(super) struct Fold<'a, E> {
@@ -58,7 +60,7 @@ impl<'a, E: From<Error> + From<stoa_columnstore::Error>> Fold<'a, E> {
         keys: &'a InputKeys,
         existing: &Existing,
     ) -> Self {
-        let slot = |row| Slot { version: Some((EXISTING, row)), input: None, deferred_updates: 0 };
+        let slot = |row| Slot { version: Some((EXISTING, row)), input: None, deferred_updates: 0, is_deleted: false };
         Fold {
             upsert,
             def,
@@ -74,9 +76,14 @@ impl<'a, E: From<Error> + From<stoa_columnstore::Error>> Fold<'a, E> {
         }
     }
 
-    pub fn run(&mut self, defer: bool) -> std::result::Result<(), E> {
+    /// `deletes` marks the input rows that delete by the primary key.
+    pub fn run(&mut self, deletes: Option<&BooleanArray>, defer: bool) -> std::result::Result<(), E> {
         let mut rounds: Vec<Vec<(usize, usize)>> = Vec::new();
         for row in 0..self.written.len() {
+            if deletes.is_some_and(|deletes| deletes.value(row)) {
+                self.delete(row);
+                continue;
+            }
             let Some(slot) = self.apply(row)? else { continue };
             if defer {
                 let round = self.slots[slot].deferred_updates;
@@ -87,14 +94,28 @@ impl<'a, E: From<Error> + From<stoa_columnstore::Error>> Fold<'a, E> {
                 self.update(&[(slot, row)])?;
             }
         }
-        rounds.iter().try_for_each(|round| self.update(round))
+        rounds.iter().try_for_each(|round| self.update(round))?;
+        self.slots.iter_mut().filter(|slot| slot.is_deleted).for_each(|slot| slot.version = None);
+        Ok(())
+    }
+
+    /// The live slot that has a key ID.
+    fn holder(&self, id: usize) -> Option<usize> {
+        self.holders[id].filter(|at| self.slots[*at].version.is_some() && !self.slots[*at].is_deleted)
+    }
+
+    fn delete(&mut self, row: usize) {
+        if let Some(at) = self.keys.rows.of(row)[0].and_then(|id| self.holder(id)) {
+            self.slots[at].is_deleted = true;
+            self.counts.changed += 1;
+        }
     }
 
     /// Inserts or skips an input row, or returns the slot that it updates.
     fn apply(&mut self, row: usize) -> Result<Option<usize>> {
         let (on, ids) = (self.upsert.on_conflict, self.keys.rows.of(row));
         for (_, id) in ids.iter().enumerate().filter(|(number, _)| on.key.is_none_or(|key| key == *number)) {
-            let Some(at) = id.and_then(|id| self.holders[id]).filter(|at| self.slots[*at].version.is_some()) else { continue };
+            let Some(at) = id.and_then(|id| self.holder(id)) else { continue };
             match (on.action, self.slots[at].input) {
                 (ConflictAction::Skip, _) => return Ok(None),
                 (ConflictAction::Replace, _) => {
@@ -109,7 +130,7 @@ impl<'a, E: From<Error> + From<stoa_columnstore::Error>> Fold<'a, E> {
             }
         }
         ids.iter().flatten().for_each(|id| self.holders[*id] = Some(self.slots.len()));
-        self.slots.push(Slot { version: Some((INPUT, row)), input: Some(row), deferred_updates: 0 });
+        self.slots.push(Slot { version: Some((INPUT, row)), input: Some(row), deferred_updates: 0, is_deleted: false });
         self.written[row] = Some((INPUT, row));
         self.counts.added += 1;
         Ok(None)
@@ -170,7 +191,7 @@ impl<'a, E: From<Error> + From<stoa_columnstore::Error>> Fold<'a, E> {
                     let Some(id) = id.filter(|_| old != new) else { continue };
                     self.order_matters |= self.keys.uses[id] > u32::from(*own == Some(id));
                     // A key that another row holds stays with that row. The final insert rejects the duplicate.
-                    if self.holders[id].is_none_or(|current| current == *slot) {
+                    if self.holder(id).is_none_or(|current| current == *slot) {
                         self.holders[id] = holder;
                     }
                 }

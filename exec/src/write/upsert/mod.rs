@@ -1,10 +1,11 @@
 //! The upsert operator. For each chunk of input it reads the conflicting rows once, folds repeated keys in memory and writes once.
+//! Deletions by primary key are folded with the other rows, so their order costs nothing.
 
 mod fold;
 mod keys;
 mod pending;
 
-use arrow::array::{ArrayRef, RecordBatch, UInt32Array};
+use arrow::array::{ArrayRef, AsArray, BooleanArray, RecordBatch, UInt32Array};
 use arrow::compute::{concat_batches, take_record_batch};
 use stoa_columnstore::internal::Replaced;
 use stoa_columnstore::{RowNames, RowSet, TableDef, conform};
@@ -38,7 +39,7 @@ pub type Assign<'a, E> = dyn Fn(Vec<ArrayRef>) -> Result<RecordBatch, E> + 'a;
 pub struct UpsertCounts {
     /// Inserted rows.
     pub added: u64,
-    /// Replaced or updated rows.
+    /// Replaced, updated or deleted rows.
     pub changed: u64,
     /// Updates that left all values as they were.
     pub unchanged: u64,
@@ -80,6 +81,17 @@ impl<E: From<Error> + From<stoa_columnstore::Error>> Upsert<'_, E> {
         input: &mut dyn Iterator<Item = crate::Result<RecordBatch>>,
         written: &mut dyn FnMut(RecordBatch) -> Result<(), E>,
     ) -> Result<UpsertCounts, E> {
+        self.run_shaped(target, (def, def), input, written)
+    }
+
+    /// The same for input with the columns of `shape`, which is the table or its [`super::program::change_shape`].
+    pub(super) fn run_shaped(
+        &self,
+        target: &mut dyn WriteTarget<Error = E>,
+        (def, shape): (&TableDef, &TableDef),
+        input: &mut dyn Iterator<Item = crate::Result<RecordBatch>>,
+        written: &mut dyn FnMut(RecordBatch) -> Result<(), E>,
+    ) -> Result<UpsertCounts, E> {
         let (mut input, mut pending) = (input.peekable(), None);
         let (mut names, mut total) = (RowNames::default(), UpsertCounts::default());
         loop {
@@ -88,7 +100,7 @@ impl<E: From<Error> + From<stoa_columnstore::Error>> Upsert<'_, E> {
                 && memory.bytes() <= self.ctx.memory.limit() / CHUNK_SHARE
                 && let Some(batch) = input.next()
             {
-                let batch = conform(def, &batch?, names)?;
+                let batch = conform(shape, &batch?, names)?;
                 memory.grow(row_bytes(&batch))?;
                 names.first += batch.num_rows() as u64;
                 rows += batch.num_rows();
@@ -99,11 +111,13 @@ impl<E: From<Error> + From<stoa_columnstore::Error>> Upsert<'_, E> {
             drop(parts);
             let (mut left, mut most_rows) = (rows, CHUNK_ROWS);
             while left > 0 {
-                let chunk = all.slice(rows - left, most_rows.min(left));
+                let mut chunk = all.slice(rows - left, most_rows.min(left));
+                let deletes = (chunk.num_columns() > def.columns.len()).then(|| chunk.remove_column(def.columns.len()));
+                let changes = (&chunk, deletes.as_ref().map(AsArray::as_boolean));
                 if self.on_conflict.action == ConflictAction::UpdateOnce && (rows > most_rows || input.peek().is_some()) {
                     pending.get_or_insert_with(|| Pending::new(self.ctx));
                 }
-                let Some(counts) = self.chunk(target, def, &chunk, names.first - left as u64, pending.as_mut(), written)? else {
+                let Some(counts) = self.chunk(target, def, changes, names.first - left as u64, pending.as_mut(), written)? else {
                     most_rows = chunk.num_rows() / 4;
                     continue;
                 };
@@ -122,7 +136,7 @@ impl<E: From<Error> + From<stoa_columnstore::Error>> Upsert<'_, E> {
         &self,
         target: &mut dyn WriteTarget<Error = E>,
         def: &TableDef,
-        input: &RecordBatch,
+        (input, deletes): (&RecordBatch, Option<&BooleanArray>),
         first: u64,
         mut pending: Option<&mut Pending>,
         written: &mut dyn FnMut(RecordBatch) -> Result<(), E>,
@@ -130,11 +144,11 @@ impl<E: From<Error> + From<stoa_columnstore::Error>> Upsert<'_, E> {
         let keys = InputKeys::new(def, input.columns())?;
         let Some(existing) = self.existing(target, def, input, &keys, pending.as_deref())? else { return Ok(None) };
         let mut fold = Fold::new(self, def, input.columns(), first, &keys, &existing);
-        let deferred = fold.run(true);
+        let deferred = fold.run(deletes, true);
         // An error may also come from an update that an earlier key change would have prevented.
         if fold.order_matters || (deferred.is_err() && input.num_rows() > 1) {
             fold = Fold::new(self, def, input.columns(), first, &keys, &existing);
-            fold.run(false).map_err(|error| deferred.err().unwrap_or(error))?;
+            fold.run(deletes, false).map_err(|error| deferred.err().unwrap_or(error))?;
         } else {
             deferred?;
         }
@@ -144,28 +158,26 @@ impl<E: From<Error> + From<stoa_columnstore::Error>> Upsert<'_, E> {
             }
         }
         let ((last, numbers), all): (_, Vec<Version>) = (fold.final_versions(), fold.written.iter().flatten().copied().collect());
+        let obsolete = existing.addresses.iter().enumerate().filter(|(at, _)| fold.is_obsolete(*at));
+        let obsolete: RowSet = obsolete.map(|(_, address)| *address).collect();
+        if pending.is_none() && !obsolete.is_empty() {
+            target.delete(&obsolete)?;
+        }
         if last.is_empty() {
             return Ok(Some(fold.counts));
         }
         let batch = |versions: &[Version]| RecordBatch::try_new(input.schema(), fold.gather(versions)?).map_err(Error::from);
         let rows = batch(&last)?;
-        let obsolete = existing.addresses.iter().enumerate().filter(|(at, _)| fold.is_obsolete(*at));
-        let obsolete: RowSet = obsolete.map(|(_, address)| *address).collect();
         let may_collide = fold.changed_keys || (self.on_conflict.key.is_some() && def.unique_keys.len() > 1);
         if let Some(pending) = pending {
             pending.push(&obsolete, &rows, numbers, may_collide)?;
+        } else if may_collide {
+            target.insert(&rows, &mut numbers.into_iter())?;
         } else {
-            if !obsolete.is_empty() {
-                target.delete(&obsolete)?;
-            }
-            if may_collide {
-                target.insert(&rows, &mut numbers.into_iter())?;
-            } else {
-                let pairs = fold.replaced(&last);
-                let changed = fold.changed(&last, &pairs)?;
-                let older = Vec::from_iter(pairs.into_iter().map(|(row, at)| (row, existing.addresses[at])));
-                target.reinsert_versions(&rows, Replaced { rows: &older, changed: &changed })?;
-            }
+            let pairs = fold.replaced(&last);
+            let changed = fold.changed(&last, &pairs)?;
+            let older = Vec::from_iter(pairs.into_iter().map(|(row, at)| (row, existing.addresses[at])));
+            target.reinsert_versions(&rows, Replaced { rows: &older, changed: &changed })?;
         }
         written(if all == last { rows } else { batch(&all)? })?;
         Ok(Some(fold.counts))

@@ -29,6 +29,7 @@ pub fn encode_operator(operator: &LeafOperator, changed: &ChangedColumns) -> Res
     root.set_bulk(operator.bulk);
     root.set_returned(&operator.returned[..])?;
     root.set_nextval(&operator.nextval[..])?;
+    root.set_deletions(changed.has_deletions);
     if !changed.ordinals.is_empty() {
         root.set_changed(&changed.ordinals[..])?;
         root.set_projected(changed.is_projected);
@@ -111,7 +112,8 @@ pub fn decode_operator(bytes: &[u8], values: &[(ParameterId, Literal)]) -> Resul
         nextval: from.get_nextval()?.iter().collect(),
         returned: from.get_returned()?.iter().collect(),
     };
-    Ok((operator, ChangedColumns { ordinals: from.get_changed()?.iter().collect(), is_projected: from.get_projected() }))
+    let ordinals = from.get_changed()?.iter().collect();
+    Ok((operator, ChangedColumns { ordinals, is_projected: from.get_projected(), has_deletions: from.get_deletions() }))
 }
 
 fn decode_step(from: write_step::Reader<'_>, values: &[(ParameterId, Literal)]) -> Result<WriteStep, CodecError> {
@@ -165,7 +167,7 @@ mod tests {
         let ids = vec![IdRule::Always, IdRule::IfNull, IdRule::IfNullOrZero];
         steps.push(WriteStep { kind: upsert, rules: rules.clone(), assignments: Some((program, rules)), ids });
         let operator = LeafOperator { steps, affects_once: true, nextval: vec![3], returned: vec![2], ..LeafOperator::default() };
-        let changed = ChangedColumns { ordinals: vec![1, 3], is_projected: true };
+        let changed = ChangedColumns { ordinals: vec![1, 3], is_projected: true, has_deletions: true };
         let bytes = encode_operator(&operator, &changed).unwrap();
         assert_eq!(decode_operator(&bytes, &[]).unwrap().1, changed);
         assert_eq!(decode_write(&bytes).unwrap(), operator);

@@ -16,6 +16,9 @@ pub struct ChangedColumns {
     pub ordinals: Vec<u32>,
     /// The only step is an update without rules, and its input has just these columns after the address.
     pub is_projected: bool,
+    /// All steps are upserts without rules, and their input ends with a boolean. If it is true, the row deletes the one with its primary
+    /// key, and its other columns are NULL.
+    pub has_deletions: bool,
 }
 
 /// The columns that a step reads of tagged rows with `width` columns.

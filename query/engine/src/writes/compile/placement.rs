@@ -166,7 +166,7 @@ fn ignores_order(def: &TableDef, clause: &Clause<'_>, returns: bool) -> bool {
 /// Whether storage takes the values of a source as they are.
 fn has_table_types(def: &TableDef, draft: &Draft<'_>, source: &Query) -> bool {
     let prefix = if let [only] = &draft.clauses[..] { usize::from(!only.inserts()) } else { 2 };
-    let ChangedColumns { ordinals, is_projected } = &draft.options.changed;
+    let ChangedColumns { ordinals, is_projected, .. } = &draft.options.changed;
     let columns = (0..).zip(&def.columns).filter(|(at, _)| !is_projected || ordinals.contains(at)).map(|(_, column)| column);
     source.output.len() == prefix + columns.clone().count()
         && !columns.zip(&source.output[prefix..]).any(|(column, field)| needs_cast(column, &field.ty.to_arrow()))

@@ -14,7 +14,7 @@ pub(super) fn changed_columns(def: &TableDef, assigned: &[String]) -> ChangedCol
     if ordinals.len() == def.columns.len() {
         ordinals.clear();
     }
-    ChangedColumns { ordinals, is_projected: false }
+    ChangedColumns { ordinals, ..ChangedColumns::default() }
 }
 
 /// Whether nothing after the source needs the other columns, unless rows are written whole.
