@@ -11,7 +11,7 @@ use stoa_plan::pipeline::{RecordFormat, SourceKind};
 use super::avro::{AvroReader, refuse_registry_properties};
 use super::blocks::TextFile;
 use super::csv::Csv;
-use super::fields::Fields;
+use super::fields::{Fields, IfAbsent};
 use super::input::{Input, unreadable};
 use super::json::Json;
 use super::mapping::Mapper;
@@ -66,6 +66,18 @@ impl Decoder {
     ) -> Result<Decoder> {
         let fields = Fields::new(&task.format, task.dialect, def, Memory::new(ctx.memory.clone()))?;
         Decoder::of_fields(&task.format, fields, &task.source, access, &Cancel(ctx.cancel.flag().clone()))
+    }
+
+    /// Reports a missing member as a [`Misfit`] without a reason instead of rejecting its record, which may not need it.
+    pub(crate) fn defer_missing_members(&mut self) {
+        if !matches!(self.format, Format::Csv(_)) {
+            let required = self.fields.targets.iter_mut().filter(|target| target.is_required());
+            required.for_each(|target| target.if_absent = IfAbsent::Computed);
+        }
+    }
+
+    pub(super) fn avro_mut(&mut self) -> Option<&mut AvroReader> {
+        if let Format::Avro(avro) = &mut self.format { Some(avro) } else { None }
     }
 
     /// The most threads that may decode files at once.

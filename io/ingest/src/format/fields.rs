@@ -80,6 +80,10 @@ impl Target {
         matches!(self.if_absent, IfAbsent::Reject)
     }
 
+    pub fn has_default(&self) -> bool {
+        matches!(self.if_absent, IfAbsent::Null | IfAbsent::Value(_))
+    }
+
     /// The reason for rejecting a record that lacks it.
     pub fn missing(&self) -> String {
         format!("path '{}' is missing from the record and has no DEFAULT", self.path.join("::"))

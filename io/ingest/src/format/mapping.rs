@@ -53,14 +53,14 @@ impl Found {
     fn at_path(columns: &[TypedColumn], batch: &RecordBatch, target: &Target) -> std::result::Result<Found, ArrowError> {
         if unions::is_root(batch) {
             let whole = Found { column: columns[0].clone(), values: batch.column(0).clone(), absent: vec![] };
-            return target.path.iter().try_fold(whole, |found, name| found.member(name, !target.is_required()));
+            return target.path.iter().try_fold(whole, |found, name| found.member(name, target.has_default()));
         }
         if target.path.is_empty() {
             return Ok(Found::new(Arc::new(StructArray::from(batch.clone())), vec![]));
         }
         let Some(at) = root(columns, target) else { return Ok(Found::nothing(batch.num_rows())) };
         let found = Found { column: columns[at].clone(), values: batch.column(at).clone(), absent: vec![] };
-        target.path[1..].iter().try_fold(found, |found, name| found.member(name, !target.is_required()))
+        target.path[1..].iter().try_fold(found, |found, name| found.member(name, target.has_default()))
     }
 
     /// A field of a struct, an entry of a map or a branch of an Avro union.
