@@ -164,6 +164,17 @@ impl TableDef {
         Ok(RecordBatch::try_new_with_options(Arc::new(schema), rows.columns().to_vec(), &options)?)
     }
 
+    /// The definition that rows must fit when only their unique keys are looked up: any column may be NULL.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn for_lookup(&self, rows: &RecordBatch) -> std::borrow::Cow<'_, TableDef> {
+        let mut def = std::borrow::Cow::Borrowed(self);
+        if self.columns.iter().zip(rows.columns()).any(|(column, values)| !column.nullable && values.null_count() > 0) {
+            def.to_mut().columns.iter_mut().for_each(|column| column.nullable = true);
+        }
+        def
+    }
+
     /// Rejects rows that were made for another definition of the table; unmarked rows match any.
     ///
     /// # Errors

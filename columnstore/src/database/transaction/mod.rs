@@ -245,7 +245,10 @@ impl Transaction {
         numbers: impl Into<RowNumbers<'a>>,
     ) -> Result<Vec<(usize, u64)>> {
         let (table, numbers) = (self.existing(name)?, numbers.into());
-        let columns = table.canonical_columns(batch, numbers.names())?;
+        let columns = match table.def.for_lookup(batch) {
+            Cow::Borrowed(_) => table.canonical_columns(batch, numbers.names())?,
+            Cow::Owned(loose) => crate::conform(&loose, batch, numbers.names())?.columns().to_vec(),
+        };
         self.note_probe(&table, &columns);
         let found = self.duplicates_of(&table, &columns)?;
         match found.repeated {
