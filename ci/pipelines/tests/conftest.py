@@ -4,7 +4,7 @@ import pytest
 from s3_proxy import Proxy
 from seaweed import BUCKET, SeaweedFS
 
-pytest_plugins = ["deployments"]
+pytest_plugins = ["apache_kafka", "deployments"]
 
 
 @pytest.fixture(scope="session")
