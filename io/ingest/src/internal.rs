@@ -7,4 +7,4 @@ pub use crate::reader::{BatchReader, SliceReader};
 pub use crate::slice::{FileSlice, Report, Slice, SliceProgress};
 pub use crate::source::kafka::fetch::*;
 pub use crate::source::tracking::*;
-pub use crate::task::Task;
+pub use crate::task::{StreamSpec, Task};

@@ -5,6 +5,7 @@
 
 pub mod codec;
 mod compat;
+mod connect;
 mod error;
 pub mod format;
 #[doc(hidden)]
@@ -15,6 +16,7 @@ mod sequential;
 mod slice;
 pub mod source;
 mod spec;
+mod stream;
 mod task;
 mod transform;
 

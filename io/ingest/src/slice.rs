@@ -134,6 +134,8 @@ pub struct SliceProgress {
     pub bytes: u64,
     /// Rows that were passed on to the table.
     pub rows: u64,
+    /// Those of them that delete.
+    pub deletions: u64,
     /// Records that WHERE excluded.
     pub filtered: u64,
     /// Messages without a value.

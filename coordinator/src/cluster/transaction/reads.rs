@@ -16,7 +16,7 @@ impl ClusterTransaction {
     pub(super) fn find_duplicates(&self, table: &str, batch: &RecordBatch) -> Result<Vec<(usize, u64)>> {
         self.usable()?;
         let def = self.def(table)?;
-        let batch = def.marked(&conform(&def, batch, RowNames::default())?)?;
+        let batch = def.marked(&conform(&def.for_lookup(batch), batch, RowNames::default())?)?;
         if def.unique_keys.is_empty() {
             return Ok(vec![]);
         }

@@ -59,6 +59,7 @@ fn write_report(report: &Report, mut to: wire::report::Builder<'_>) {
         to.set_next_offset(progress.next_offset);
         to.set_bytes(progress.bytes);
         to.set_rows(progress.rows);
+        to.set_deletions(progress.deletions);
         to.set_filtered(progress.filtered);
         to.set_tombstones(progress.tombstones);
         to.set_leader_epoch(progress.epoch.unwrap_or(-1));
@@ -79,6 +80,7 @@ fn read_progress(from: wire::slice_progress::Reader<'_>) -> capnp::Result<SliceP
         next_offset: from.get_next_offset(),
         bytes: from.get_bytes(),
         rows: from.get_rows(),
+        deletions: from.get_deletions(),
         filtered: from.get_filtered(),
         tombstones: from.get_tombstones(),
         epoch: Some(from.get_leader_epoch()).filter(|epoch| *epoch >= 0),

@@ -2,12 +2,13 @@
 
 use capnp::{message, serialize, struct_list};
 use stoa_functions::internal::CastDialect;
+use stoa_plan::internal::MessageAttribute;
 use stoa_plan::pipeline::{RecordFormat, SourceKind};
 use stoa_schema::ingest_capnp as wire;
 
 use super::position::{read_position, write_position};
 use super::{MAX_BYTES, decode, optional_text, text};
-use crate::internal::{FileSlice, Slice, Task};
+use crate::internal::{FileSlice, Slice, StreamSpec, Task};
 use crate::{
     CheckSpec, ComputedValue, Error, FieldSpec, FileVersion, FormatSpec, OffsetRange, Properties, Result, SkipErrors, SourceSpec,
     TransformSpec,
@@ -42,6 +43,7 @@ fn write_task(task: &Task, slices: &[Slice], mut to: wire::task::Builder<'_>) ->
     write_source(&task.source, to.reborrow().init_source());
     write_format(&task.format, to.reborrow().init_format())?;
     write_transform(&task.transform, to.reborrow().init_transform())?;
+    write_stream(&task.stream, to.reborrow().init_stream())?;
     to.set_skips_parser(task.skip.parser);
     to.set_skips_constraint(task.skip.constraint);
     to.set_skips_duplicate_key(task.skip.duplicate_key);
@@ -62,6 +64,7 @@ fn read_task(from: wire::task::Reader<'_>) -> capnp::Result<Task> {
     let source = read_source(from.get_source()?)?;
     Ok(Task {
         format: read_format(from.get_format()?)?,
+        stream: read_stream(from.get_stream()?)?,
         transform: read_transform(from.get_transform()?)?,
         skip: SkipErrors {
             parser: from.get_skips_parser(),
@@ -168,6 +171,46 @@ fn read_field(from: wire::field::Reader<'_>) -> capnp::Result<FieldSpec> {
         column: from.get_column()?.iter().next(),
         path: from.get_path()?.iter().map(text).collect::<capnp::Result<_>>()?,
         default: from.get_optional().then_some(optional_text(from.has_default(), from.get_default())?),
+    })
+}
+
+fn write_stream(spec: &StreamSpec, mut to: wire::stream::Builder<'_>) -> capnp::Result<()> {
+    spec.key.iter().try_for_each(|key| write_format(key, to.reborrow().init_key()))?;
+    to.set_delete_when(spec.delete_when.as_slice())?;
+    to.set_tombstones_delete(spec.tombstones_delete);
+    to.set_is_debezium(spec.is_debezium);
+    let mut list = to.init_attributes(spec.attributes.len() as u32);
+    for (at, attribute) in (0..).zip(&spec.attributes) {
+        let mut to = list.reborrow().get(at);
+        match attribute {
+            MessageAttribute::Key => to.set_key(()),
+            MessageAttribute::Header(name) => to.set_header(name),
+            MessageAttribute::Headers => to.set_headers(()),
+            MessageAttribute::Timestamp => to.set_timestamp(()),
+            MessageAttribute::Partition => to.set_partition(()),
+            MessageAttribute::Offset => to.set_offset(()),
+        }
+    }
+    Ok(())
+}
+
+fn read_stream(from: wire::stream::Reader<'_>) -> capnp::Result<StreamSpec> {
+    let attribute = |from: wire::attribute::Reader<'_>| {
+        Ok(match from.which()? {
+            wire::attribute::Key(()) => MessageAttribute::Key,
+            wire::attribute::Header(name) => MessageAttribute::Header(text(name)?),
+            wire::attribute::Headers(()) => MessageAttribute::Headers,
+            wire::attribute::Timestamp(()) => MessageAttribute::Timestamp,
+            wire::attribute::Partition(()) => MessageAttribute::Partition,
+            wire::attribute::Offset(()) => MessageAttribute::Offset,
+        })
+    };
+    Ok(StreamSpec {
+        key: from.has_key().then(|| read_format(from.get_key()?)).transpose()?,
+        attributes: from.get_attributes()?.iter().map(attribute).collect::<capnp::Result<_>>()?,
+        delete_when: from.get_delete_when()?.iter().next(),
+        tombstones_delete: from.get_tombstones_delete(),
+        is_debezium: from.get_is_debezium(),
     })
 }
 

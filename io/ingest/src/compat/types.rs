@@ -59,7 +59,17 @@ impl Task {
     pub(super) fn current(self) -> internal::Task {
         let Task { source, format, transform, skip, slices, batch_id } = self;
         let (slices, dialect) = (Slice::all_current(&slices), CastDialect::default());
-        internal::Task { source, format, root: vec![], transform, skip, slices, batch_id, dialect }
+        internal::Task {
+            source,
+            format,
+            root: vec![],
+            stream: internal::StreamSpec::default(),
+            transform,
+            skip,
+            slices,
+            batch_id,
+            dialect,
+        }
     }
 
     /// Fails if this type cannot express the task.

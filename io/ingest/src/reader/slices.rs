@@ -10,8 +10,9 @@ use crate::format::{Decoder, Locate, Misfit, RecordSink};
 use crate::internal::{Slice, SliceProgress, Task};
 use crate::source::kafka::fetch::Request;
 use crate::source::{Source, SourceAccess};
+use crate::stream::StreamDecoder;
 use crate::transform::{BadRecord, Transform, Transformed};
-use crate::{Error, RejectKind, Rejected, Result, SkipErrors};
+use crate::{Error, Rejected, Result, SkipErrors};
 
 /// Defaults and SET can make a row far larger than its record, so a chunk is transformed in pieces whose rows have about this size.
 const PIECE_BYTES: usize = 4 << 20;
@@ -44,7 +45,7 @@ pub trait RowSink {
 /// A compiled [`Task`].
 pub struct SliceReader {
     source: Source,
-    decoder: Decoder,
+    decoder: StreamDecoder,
     transform: Transform,
     skip: SkipErrors,
     /// The most threads that may decode files at once.
@@ -58,10 +59,11 @@ impl SliceReader {
     /// # Errors
     /// If the source is not allowed, or the task is invalid.
     pub fn new(task: &Task, def: &TableDef, access: &SourceAccess, ctx: &QueryContext) -> Result<SliceReader> {
+        let (source, transform) = (Source::open(&task.source, access)?, Transform::new(task, def, ctx)?);
         Ok(SliceReader {
-            source: Source::open(&task.source, access)?,
-            decoder: Decoder::of_task(task, def, access, ctx)?,
-            transform: Transform::new(task, def, ctx)?,
+            source,
+            decoder: StreamDecoder::new(task, def, transform.key_slots(), access, ctx)?,
+            transform,
             skip: task.skip,
             max_decoders: Decoder::max_threads(ctx),
             cancel: ctx.cancel.clone(),
@@ -79,7 +81,8 @@ impl SliceReader {
     /// # Errors
     /// Those of the source and the sink; the first bad record that is not skipped, after the rows that precede it.
     pub fn read(&self, slice: &Slice, threads: usize, sink: &mut dyn RowSink) -> Result<SliceProgress> {
-        let mut records = Records { reader: self, file: None, sink, piece_records: FIRST_PIECE_RECORDS, rows: 0, filtered: 0 };
+        let mut records =
+            Records { reader: self, file: None, sink, piece_records: FIRST_PIECE_RECORDS, rows: 0, deletions: 0, filtered: 0 };
         let progress = match (&self.source, slice) {
             (Source::Files(files), Slice::File(slice)) => {
                 records.file = Some(&slice.file.name);
@@ -94,16 +97,17 @@ impl SliceReader {
                 let cancelled = || self.cancel.flag().load(std::sync::atomic::Ordering::Relaxed);
                 // Only decoding needs a slot. Holding one while waiting would delay the fetches of other partitions.
                 stoa_scheduler::release();
-                topic.fetch(Request { range, epoch: *epoch, wants_attributes: false }, &cancelled, &mut |messages, _| {
+                let request = Request { range, epoch: *epoch, wants_attributes: self.decoder.wants_attributes() };
+                topic.fetch(request, &cancelled, &mut |messages, attributes| {
                     self.cancel.check()?;
-                    let decoded = self.decoder.read_messages(messages, &mut records);
+                    let decoded = self.decoder.read_messages(messages, attributes, &mut records);
                     stoa_scheduler::release();
                     decoded
                 })?
             }
             _ => return Err(Error::Invalid("a slice does not match the source of its pipeline".into())),
         };
-        Ok(SliceProgress { rows: records.rows, filtered: records.filtered, ..progress })
+        Ok(SliceProgress { rows: records.rows, deletions: records.deletions, filtered: records.filtered, ..progress })
     }
 }
 
@@ -114,6 +118,7 @@ struct Records<'a> {
     sink: &'a mut dyn RowSink,
     piece_records: usize,
     rows: u64,
+    deletions: u64,
     filtered: u64,
 }
 
@@ -122,18 +127,19 @@ impl Records<'_> {
     fn deliver(&mut self, count: usize, piece: Transformed, locate: Locate<'_>) -> Result<()> {
         let Transformed { mut rows, records, bad } = piece;
         self.filtered += (count - records.len() - bad.len()) as u64;
-        if let Some(first) = bad.first().filter(|_| !self.reader.skip.constraint) {
+        if let Some(first) = bad.iter().find(|bad| !self.reader.skip.covers(bad.kind)) {
             // The sink may find a duplicate key in an earlier row.
             rows = rows.slice(0, records.partition_point(|record| *record < first.record));
         }
         if rows.num_rows() > 0 {
             self.piece_records = PIECE_BYTES.div_ceil(row_bytes(&rows) / rows.num_rows() + 1);
             self.rows += rows.num_rows() as u64;
+            self.deletions += self.reader.transform.count_deletions(&rows);
             self.sink.rows(rows, &|row| locate(records[row]))?;
         }
-        for BadRecord { record, column, reason } in bad {
+        for BadRecord { record, kind, column, reason } in bad {
             let (origin, bytes) = locate(record)?;
-            self.reject(Rejected { origin, kind: RejectKind::Constraint, column, reason, bytes })?;
+            self.reject(Rejected { origin, kind, column, reason, bytes })?;
         }
         Ok(())
     }

@@ -8,10 +8,14 @@ use arrow::compute::FilterBuilder;
 use stoa_error::FailureKind;
 use stoa_exec::{CancelToken, Result};
 
+use crate::RejectKind;
+
 /// A record that cannot become a row.
+#[derive(Clone)]
 pub(crate) struct BadRecord {
     /// Its position in the chunk.
     pub record: usize,
+    pub kind: RejectKind,
     pub column: Option<String>,
     pub reason: String,
 }
@@ -44,6 +48,14 @@ impl Frame {
         let mut kept = mask.iter();
         self.records.retain(|_| kept.next() == Some(Some(true)));
         Ok(())
+    }
+
+    /// Moves the rows for which the mask is true to a frame of their own.
+    pub fn split_off(&mut self, mask: &BooleanArray) -> Result<Frame> {
+        let mut other = Frame { slots: self.slots.clone(), records: self.records.clone(), bad: vec![] };
+        other.retain(mask)?;
+        self.retain(&mask.iter().map(|moves| Some(moves != Some(true))).collect())?;
+        Ok(other)
     }
 
     /// Removes bad records. One that has already left, perhaps through WHERE, is not reported.
@@ -92,6 +104,7 @@ impl Frame {
                 Err(error) if rows.len() == 1 => {
                     bad.push(BadRecord {
                         record: self.records[rows.start],
+                        kind: RejectKind::Constraint,
                         column: column.map(str::to_owned),
                         reason: error.to_string(),
                     });

@@ -2,6 +2,7 @@
 //!
 //! Each step works on a whole column. WHERE and the slots that it reads come first, so an excluded record violates no constraint.
 
+mod deletions;
 mod frame;
 mod program;
 mod values;
@@ -12,13 +13,15 @@ use std::sync::Arc;
 use arrow::array::{Array, ArrayRef, AsArray, BooleanArray, Int64Array, RecordBatch, StringViewArray, UInt32Array};
 use arrow::compute::kernels::zip::zip;
 use arrow::compute::take;
+use arrow::datatypes::SchemaRef;
 use stoa_columnstore::{TableDef, conform_column};
 use stoa_exec::write::{check_violation_message, id_columns};
 use stoa_exec::{CancelToken, Error, QueryContext, Result};
 
-use crate::CheckSpec;
 use crate::format::Misfit;
 use crate::internal::Task;
+use crate::{CheckSpec, FieldSpec, RejectKind};
+use deletions::Deletions;
 pub(crate) use frame::BadRecord;
 use frame::Frame;
 use program::Program;
@@ -31,16 +34,29 @@ pub(crate) type FillIds<'a> = dyn FnMut(usize, ArrayRef) -> Result<ArrayRef> + '
 pub(crate) struct Transform {
     /// The table, with nullable auto-increment columns.
     def: TableDef,
-    fields: Vec<String>,
+    /// Of the record and of its key.
+    fields: Vec<FieldSpec>,
+    /// The number of those and of the attributes.
+    inputs: usize,
+    has_field_list: bool,
     programs: Vec<Program>,
-    filter: Option<usize>,
-    /// For each slot, whether WHERE depends on it.
-    decides: Vec<bool>,
+    filter: Option<Condition>,
+    deletions: Option<Deletions>,
     columns: Vec<usize>,
     checks: Vec<CheckSpec>,
     batch_id: i64,
     cancel: CancelToken,
 }
+
+/// WHERE or DELETE WHEN.
+struct Condition {
+    slot: usize,
+    /// For each slot, whether it depends on it.
+    reads: Vec<bool>,
+}
+
+/// A field, and the error of its record if that needs the field.
+type BadField = (usize, BadRecord);
 
 /// The result for a chunk. WHERE has excluded the records that are in neither list.
 pub(crate) struct Transformed {
@@ -58,25 +74,22 @@ fn malformed() -> Error {
 impl Transform {
     /// Validates the task, which may come from another node.
     pub fn new(task: &Task, def: &TableDef, ctx: &QueryContext) -> Result<Transform> {
-        let (spec, first) = (&task.transform, task.format.fields.len() + 2);
+        let fields = Vec::from_iter(task.stream.fields(&task.format).cloned());
+        let inputs = fields.len() + task.stream.attributes.len();
+        let (spec, first) = (&task.transform, inputs + 2);
         let mut programs =
             (first..).zip(&spec.values).map(|(slot, value)| Program::new(slot, value, ctx)).collect::<Result<Vec<_>>>()?;
-        let mut decides = vec![false; first + programs.len()];
-        let mut named = spec.columns.iter().chain(&spec.filter).chain(spec.checks.iter().map(|check| &check.slot));
+        let mut named = spec
+            .columns
+            .iter()
+            .chain(&spec.filter)
+            .chain(&task.stream.delete_when)
+            .chain(spec.checks.iter().map(|check| &check.slot));
         if (spec.columns.len(), spec.checks.len()) != (def.columns.len(), def.checks.len())
-            || named.any(|slot| *slot as usize >= decides.len())
+            || named.any(|slot| *slot as usize >= first + programs.len())
             || programs.iter().any(|program| program.column >= Some(def.columns.len()))
         {
             return Err(malformed());
-        }
-        let filter = spec.filter.map(|slot| slot as usize);
-        if let Some(slot) = filter {
-            decides[slot] = true;
-        }
-        for program in programs.iter().rev() {
-            for (input, _) in &program.inputs {
-                decides[*input] |= decides[program.slot];
-            }
         }
         let read = programs.iter().flat_map(|program| &program.inputs).map(|(slot, _)| *slot as u32);
         let used: Vec<u32> = read.chain(spec.columns.iter().copied()).collect();
@@ -87,17 +100,42 @@ impl Transform {
         }
         let mut loose = def.clone();
         id_columns(def).for_each(|ordinal| loose.columns[ordinal].nullable = true);
-        Ok(Transform {
+        let mut transform = Transform {
             def: loose,
-            fields: task.format.fields.iter().map(|field| field.name.clone()).collect(),
+            fields,
+            inputs,
+            has_field_list: !task.format.implicit,
             programs,
-            filter,
-            decides,
+            filter: None,
+            deletions: None,
             columns: spec.columns.iter().map(|slot| *slot as usize).collect(),
             checks: spec.checks.clone(),
             batch_id: task.batch_id as i64,
             cancel: ctx.cancel.clone(),
-        })
+        };
+        transform.filter = spec.filter.map(|slot| transform.condition(slot));
+        transform.deletions = task.stream.deletes().then(|| Deletions::new(&transform, task)).transpose()?;
+        Ok(transform)
+    }
+
+    fn slot_count(&self) -> usize {
+        self.inputs + 2 + self.programs.len()
+    }
+
+    fn condition(&self, slot: u32) -> Condition {
+        Condition { slot: slot as usize, reads: self.dependencies([slot as usize]) }
+    }
+
+    /// For each slot, whether it is one of these or an input of one.
+    fn dependencies(&self, slots: impl IntoIterator<Item = usize>) -> Vec<bool> {
+        let mut reads = vec![false; self.slot_count()];
+        slots.into_iter().for_each(|slot| reads[slot] = true);
+        for program in self.programs.iter().rev() {
+            for (input, _) in &program.inputs {
+                reads[*input] |= reads[program.slot];
+            }
+        }
+        reads
     }
 
     /// Transforms a chunk of the records of `file`, or of a topic.
@@ -109,34 +147,52 @@ impl Transform {
         fill_ids: &mut FillIds<'_>,
     ) -> Result<Transformed> {
         let mut frame = self.frame(fields, file)?;
-        let (absent, misfits): (Vec<_>, Vec<_>) = misfits.into_iter().partition(|misfit| misfit.reason.is_empty());
+        let (absent, misfits): (Vec<_>, Vec<_>) =
+            misfits.into_iter().partition(|misfit| misfit.reason.is_empty() && !self.has_field_list);
         self.fill_absent(&mut frame, &absent)?;
-        let (early, late): (Vec<_>, Vec<_>) = misfits.into_iter().partition(|misfit| self.decides[misfit.field]);
-        let bad = |misfit: Misfit| BadRecord {
-            record: misfit.row,
-            column: Some(self.fields[misfit.field].clone()),
-            reason: misfit.reason,
-        };
-        frame.reject(early.into_iter().map(bad).collect())?;
-        self.apply_filter(&mut frame)?;
-        frame.reject(late.into_iter().map(bad).collect())?;
-        self.complete(&mut frame, fill_ids)?;
+        let mut bad = Vec::from_iter(misfits.into_iter().map(|misfit| self.bad_field(misfit)));
+        if let Some(filter) = &self.filter {
+            let passes = self.test(filter, &mut frame, &bad)?;
+            frame.retain(&passes)?;
+        }
+        let deleting = self.deletions.as_ref().map(|own| own.split_off(self, &mut frame, fields, &bad)).transpose()?;
+        self.complete(&mut frame, &vec![true; self.slot_count()], &bad, fill_ids)?;
         self.apply_checks(&mut frame)?;
-        let rows = if frame.records.is_empty() {
-            RecordBatch::new_empty(self.def.schema())
+        let mut result = if let Some((deletions, deleting)) = self.deletions.as_ref().zip(deleting) {
+            // A computed default identifies no row.
+            bad.extend(absent.into_iter().map(|misfit| self.bad_field(misfit)));
+            deletions.merge(self, frame, deleting, &bad)?
         } else {
-            let mut columns = Vec::from_iter(self.row_columns(&frame).into_iter().map(compact));
-            self.def.unify_key_nans(&mut columns);
-            RecordBatch::try_new(self.def.schema(), columns)?
+            let rows = self.batch(self.def.schema(), self.row_columns(&frame))?;
+            Transformed { rows, records: frame.records, bad: frame.bad }
         };
-        frame.bad.sort_by_key(|bad| bad.record);
-        Ok(Transformed { rows, records: frame.records, bad: frame.bad })
+        result.bad.sort_by_key(|bad| bad.record);
+        Ok(result)
+    }
+
+    fn batch(&self, schema: SchemaRef, columns: Vec<ArrayRef>) -> Result<RecordBatch> {
+        if columns.iter().all(Array::is_empty) {
+            return Ok(RecordBatch::new_empty(schema));
+        }
+        let mut columns = Vec::from_iter(columns.into_iter().map(compact));
+        self.def.unify_key_nans(&mut columns);
+        Ok(RecordBatch::try_new(schema, columns)?)
+    }
+
+    fn bad_field(&self, Misfit { row, field, reason }: Misfit) -> BadField {
+        let FieldSpec { name, path, .. } = &self.fields[field];
+        let (kind, reason) = if reason.is_empty() {
+            (RejectKind::Parser, format!("path '{}' is missing from the record and has no DEFAULT", path.join("::")))
+        } else {
+            (RejectKind::Constraint, reason)
+        };
+        (field, BadRecord { record: row, kind, column: Some(name.clone()), reason })
     }
 
     fn frame(&self, fields: &RecordBatch, file: Option<&str>) -> Result<Frame> {
-        let (count, width) = (fields.num_rows(), self.fields.len());
-        let mut slots = Vec::from_iter(fields.columns().iter().cloned().map(Some));
-        slots.resize(self.decides.len(), None);
+        let (count, width) = (fields.num_rows(), self.inputs);
+        let mut slots = Vec::from_iter(fields.columns().iter().take(width).cloned().map(Some));
+        slots.resize(self.slot_count(), None);
         let constants: [ArrayRef; 2] =
             [Arc::new(StringViewArray::from(vec![file])), Arc::new(Int64Array::from(vec![self.batch_id]))];
         for (slot, constant) in (width..).zip(constants) {
@@ -167,10 +223,11 @@ impl Transform {
         frame.compute(program.slot, column, &|frame, rows| program.run(frame, rows), &self.cancel)
     }
 
-    fn apply_filter(&self, frame: &mut Frame) -> Result<()> {
-        let Some(slot) = self.filter else { return Ok(()) };
-        for input in (0..=slot).filter(|input| self.decides[*input]) {
-            if let Some(program) = self.programs.iter().find(|program| program.slot == input) {
+    /// Evaluates a condition. Only the values that it reads must be valid.
+    fn test(&self, Condition { slot, reads }: &Condition, frame: &mut Frame, bad: &[BadField]) -> Result<BooleanArray> {
+        reject_needed(frame, bad, reads)?;
+        for input in (0..=*slot).filter(|input| reads[*input]) {
+            if let Some(program) = self.programs.iter().find(|program| program.slot == input && frame.slots[input].is_none()) {
                 self.compute(frame, program)?;
             }
             if let Some(ordinal) = self.columns.iter().position(|slot| *slot == input)
@@ -179,16 +236,15 @@ impl Transform {
                 *values = normalized(&self.def.columns[ordinal], values, &self.cancel)?;
             }
         }
-        let passes = flags(frame, slot)?;
-        frame.retain(&passes)
+        flags(frame, *slot)
     }
 
-    /// Computes the other slots. Each column is checked and normalized before later slots read it.
-    fn complete(&self, frame: &mut Frame, fill_ids: &mut FillIds<'_>) -> Result<()> {
-        let mut programs = self.programs.iter().peekable();
-        for (slot, is_computed) in self.decides.iter().enumerate() {
-            if let Some(program) = programs.next_if(|program| program.slot == slot)
-                && !is_computed
+    /// Computes the needed slots. Each column is checked and normalized before later slots read it.
+    fn complete(&self, frame: &mut Frame, needed: &[bool], bad: &[BadField], fill_ids: &mut FillIds<'_>) -> Result<()> {
+        reject_needed(frame, bad, needed)?;
+        for slot in (0..needed.len()).filter(|slot| needed[*slot]) {
+            if let Some(program) = slot.checked_sub(self.inputs + 2).map(|at| &self.programs[at])
+                && frame.slots[slot].is_none()
                 && program.default_of.is_none()
             {
                 self.compute(frame, program)?;
@@ -213,6 +269,7 @@ impl Transform {
             let column = self.only_column(spec.slot as usize);
             let bad = violated.values().set_indices().filter(|row| violated.is_valid(*row)).map(|row| BadRecord {
                 record: frame.records[row],
+                kind: RejectKind::Constraint,
                 column: column.map(|ordinal| self.def.columns[ordinal].name.clone()),
                 reason: check_violation_message(&self.def, (&check.name, &spec.condition), &columns, row),
             });
@@ -231,6 +288,10 @@ impl Transform {
     fn row_columns(&self, frame: &Frame) -> Vec<ArrayRef> {
         self.columns.iter().map(|slot| frame.slot(*slot)).collect()
     }
+}
+
+fn reject_needed(frame: &mut Frame, bad: &[BadField], needed: &[bool]) -> Result<()> {
+    frame.reject(bad.iter().filter(|(field, _)| needed[*field]).map(|(_, bad)| bad.clone()).collect())
 }
 
 fn flags(frame: &Frame, slot: usize) -> Result<BooleanArray> {

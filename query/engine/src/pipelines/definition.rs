@@ -6,7 +6,7 @@ use stoa_columnstore::{Computed, PipelineDef, PipelineState, SchemaChange, Table
 use stoa_ingest::{Properties, SourceSpec};
 use stoa_plan::names::LocalName;
 use stoa_plan::pipeline::RecordFormat;
-use stoa_sql::{PipelineDefinition, PipelineProperties};
+use stoa_sql::{OnDuplicate, PipelineDefinition, PipelineProperties};
 
 use crate::writes::Writes;
 use crate::{Error, PipelineAccess, Result, Store, existing};
@@ -155,6 +155,10 @@ impl Pipeline {
 
     /// Checks that the user may load a batch now.
     pub(crate) fn check_privileges(&self, store: &dyn Store) -> Result<()> {
+        if self.definition.stream().deletes() {
+            // That takes the DELETE privilege.
+            self.check(store, PipelineAccess::Load(OnDuplicate::Replace))?;
+        }
         self.check(store, PipelineAccess::Load(self.definition.on_duplicate))
     }
 

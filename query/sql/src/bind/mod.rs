@@ -117,8 +117,8 @@ use crate::statement::ROW_COLUMN;
 use budget::Budget;
 use changes::own_table::OwnTable;
 pub use changes::{
-    BoundMerge, BoundPipeline, CHANGED, DUPLICATES, PipelineField, StepKind, bind_delete, bind_duplicate_update, bind_insert,
-    bind_merge_steps, bind_pipeline, bind_table_rows, bind_update,
+    BoundMerge, BoundPipeline, BoundStream, CHANGED, DUPLICATES, PipelineField, StepKind, bind_delete, bind_duplicate_update,
+    bind_insert, bind_merge_steps, bind_pipeline, bind_stream, bind_table_rows, bind_update,
 };
 pub(crate) use changes::{deleted_rows, updated_rows};
 use columns::Columns;

@@ -7,6 +7,7 @@ use std::collections::HashMap;
 
 use sqlparser::ast::{Expr as Ast, Function as Call};
 use stoa_plan::functions::{ConditionFunction, Function, NumberFunction, TimeFunction};
+use stoa_plan::internal::MessageAttribute;
 use stoa_plan::{BinaryOp, DataType, Expr, UnaryOp};
 
 use super::calls::{plain_arguments, refuse_clauses};
@@ -25,6 +26,7 @@ const MAX_PRODUCT_SCALE: i8 = 22;
 pub(super) struct Record {
     /// By name, including the `@`.
     pub(super) variables: HashMap<String, Expr>,
+    pub(super) attributes: Vec<(MessageAttribute, Expr)>,
     pub(super) source_file: Expr,
     pub(super) batch_id: Expr,
     /// The type of the assigned column; `None` in WHERE.
@@ -36,6 +38,22 @@ impl Record {
         let missing = || SqlError::new(format!("variable @{name} is not in the field list of the pipeline"));
         self.variables.get(&format!("@{name}")).cloned().ok_or_else(missing)
     }
+}
+
+/// The attribute that a call reads; `None` for other functions.
+pub(super) fn message_attribute(name: &str, call: &Call) -> Option<Result<MessageAttribute, SqlError>> {
+    Some(Ok(match name.strip_prefix("pipeline_message_")? {
+        "key" => MessageAttribute::Key,
+        "headers" => MessageAttribute::Headers,
+        "timestamp" => MessageAttribute::Timestamp,
+        "partition" => MessageAttribute::Partition,
+        "offset" => MessageAttribute::Offset,
+        "header" => match plain_arguments(name, call).as_deref() {
+            Ok([Ast::Value(value)]) if let Some(header) = value.clone().into_string() => MessageAttribute::Header(header),
+            _ => return Some(Err(SqlError::of_type(format!("{name}() takes one string literal")))),
+        },
+        _ => return None,
+    }))
 }
 
 fn scale(ty: DataType) -> Option<i8> {
@@ -79,22 +97,31 @@ impl Functions<'_, '_> {
         Ok(None)
     }
 
-    /// `pipeline_source_file()` or `pipeline_batch_id()`; `None` for other functions.
+    /// `pipeline_source_file()`, `pipeline_batch_id()` or an attribute of the message; `None` for other functions.
     pub(super) fn pipeline_function(&self, name: &str, call: &Call) -> Option<Result<Expr, SqlError>> {
         let value = match name {
             "pipeline_source_file" => self.columns.record.as_ref().map(|record| record.source_file.clone()),
             "pipeline_batch_id" => self.columns.record.as_ref().map(|record| record.batch_id.clone()),
-            _ => return None,
+            _ => match message_attribute(name, call)? {
+                Ok(wanted) => self.columns.attributes().find(|(own, _)| *own == wanted).map(|(_, value)| value.clone()),
+                Err(error) => return Some(Err(error)),
+            },
         };
         Some(refuse_clauses(name, call).and_then(|()| match value {
             None => Err(SqlError::new(format!("{name}() is only available in the SET and WHERE clauses of a pipeline"))),
-            Some(value) if plain_arguments(name, call)?.is_empty() => Ok(value),
+            Some(value) if name == "pipeline_message_header" || plain_arguments(name, call)?.is_empty() => Ok(value),
             Some(_) => Err(SqlError::of_type(format!("{name}() takes no arguments"))),
         }))
     }
 
     /// A value as SET stores it in a column.
     pub(super) fn loaded(&mut self, mut value: Expr, ty: DataType) -> Result<Expr, SqlError> {
+        if value.data_type() == DataType::Binary
+            && ty != DataType::Binary
+            && self.columns.attributes().any(|(_, own)| *own == value)
+        {
+            value = cast_later(value, DataType::Utf8);
+        }
         let has_fraction = value.data_type().is_numeric() && !value.data_type().is_integer();
         if !self.settings.dialect.is_mysql() && ty.is_integer() && has_fraction && self.columns.reads_variable(&value) {
             // Truncation would turn the DOUBLE product of '19.99' and '100' into 1998.
@@ -169,6 +196,10 @@ impl Columns {
     /// The type in which text is added or negated: exact if the assigned column is.
     pub(super) fn record_number_type(&self) -> DataType {
         if self.record.as_ref().and_then(|record| scale(record.target?)).is_some() { EXACT } else { DataType::Float64 }
+    }
+
+    fn attributes(&self) -> impl Iterator<Item = &(MessageAttribute, Expr)> {
+        self.record.iter().flat_map(|record| &record.attributes)
     }
 
     fn reads_variable(&self, value: &Expr) -> bool {

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 pub(crate) use definition::{FieldMapping, FieldTarget};
-pub use definition::{PipelineDefinition, PipelineSkip};
+pub use definition::{PipelineDefinition, PipelineSkip, StreamClauses};
 pub use properties::PipelineProperties;
 pub(crate) use properties::{check_address, check_no_properties, check_url};
 

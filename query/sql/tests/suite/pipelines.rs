@@ -22,6 +22,10 @@ const DEFINITIONS: [&str; 6] = [
     r"CREATE PIPELINE p AS LOAD DATA FS 'x' INTO TABLE t (a <- a, @v <- v) SET b = @v * 2, c = 'a\\b' WHERE b > 1
       ON DUPLICATE KEY UPDATE b = b + VALUES(b) FORMAT JSON",
     "CREATE PIPELINE pipeline AS LOAD DATA FS 'x' INTO TABLE t FORMAT Parquet SET c = pipeline_source_file()",
+    "CREATE PIPELINE p AS LOAD DATA KAFKA 'h:1/t' INTO TABLE t FORMAT JSON ROOT a::`B c` ENVELOPE DEBEZIUM DELETE WHEN a > 1 WHERE b",
+    "CREATE PIPELINE p AS LOAD DATA KAFKA 'h:1/t' IGNORE INTO TABLE t KAFKA KEY (a, @) IGNORE 1 LINES (b) ON TOMBSTONE DELETE",
+    r#"CREATE PIPELINE p AS LOAD DATA KAFKA 'h:1/t' INTO TABLE t KAFKA KEY FORMAT AVRO SCHEMA '"int"' (a <- %) ON TOMBSTONE DELETE
+       SET c = pipeline_message_header('h') DELETE WHEN c IS NULL ON DUPLICATE KEY UPDATE b = 1"#,
 ];
 
 fn dialects() -> [Dialect; 2] {

@@ -83,7 +83,8 @@ impl<'a> Batcher<'a> {
         self.frames.extend_from_slice(record.normalized);
         self.positions.push(position);
         self.decoded_bytes += record.datum.decoded_bytes;
-        if self.positions.len() == BATCH_ROWS || self.decoded_bytes >= BATCH_BYTES { self.flush() } else { Ok(()) }
+        let limit = BATCH_BYTES.min(self.mapper.fields.memory.max_record / 16);
+        if self.positions.len() == BATCH_ROWS || self.decoded_bytes >= limit { self.flush() } else { Ok(()) }
     }
 
     /// Rejects a record after delivering those before it.
@@ -95,6 +96,7 @@ impl<'a> Batcher<'a> {
     pub fn flush(&mut self) -> Result<()> {
         let (Some((schema, decoder)), Some(&first)) = (self.decoders.last_mut(), self.positions.first()) else { return Ok(()) };
         let (source, positions) = (self.source, &self.positions);
+        let _reserved = self.mapper.fields.memory.reserve(self.frames.len() + self.decoded_bytes)?;
         let batch = decode(schema, decoder, &self.frames, positions.len())
             .map_err(|error| Error::Invalid(format!("cannot decode the Avro records from {}: {error}", source.origin(first))))?;
         let columns: Vec<_> = batch.schema_ref().fields().iter().cloned().map(TypedColumn::new).collect();

@@ -5,17 +5,24 @@
 use std::io::{self, Read};
 use std::sync::Arc;
 
-use super::MAX_BYTES;
+use stoa_exec::Reservation;
+
 use super::batch::Record;
 use super::datum::{self, Malformed};
 use super::input::Input;
+use super::projection::Projection;
 use super::schema::Type;
-use crate::Result;
+use crate::format::memory::Memory;
+use crate::{Error, Result};
 
 pub(super) const MAGIC: &[u8] = b"Obj\x01";
 const SYNC_BYTES: usize = 16;
 /// Bounds the count of a block whose records take no space.
 const MAX_EMPTY_RECORDS: usize = 1 << 16;
+/// A block grows by this size, after it was reserved.
+const STEP_BYTES: usize = 256 << 10;
+/// Enough for the dictionary of xz's highest preset. Only the part that a block fills becomes resident.
+const XZ_KIB: u32 = 65 << 10;
 
 #[derive(Default)]
 struct Header {
@@ -43,25 +50,37 @@ fn header(input: &mut &[u8]) -> std::result::Result<Header, Malformed> {
 }
 
 /// Reads containers. Consecutive ones with the same schema share it, so that their records form one batch.
-#[derive(Default)]
-pub(super) struct Containers {
+pub(super) struct Containers<'a> {
+    pub projection: Projection<'a>,
     last_schema: Option<(String, Arc<Type>)>,
 }
 
-impl Containers {
+impl<'a> Containers<'a> {
+    pub fn new(projection: Projection<'a>) -> Containers<'a> {
+        Containers { projection, last_schema: None }
+    }
+
     pub fn read(&mut self, input: &mut Input<'_>, visit: &mut dyn FnMut(Record<'_>) -> Result<()>) -> Result<()> {
         let header = input.parse(header)?;
         let schema = match &self.last_schema {
             Some((text, schema)) if *text == header.schema => Arc::clone(schema),
-            _ => Type::parse(&header.schema, &[]).map_err(|reason| input.damaged(&reason))?,
+            _ => Type::parse(&header.schema, &[])
+                .and_then(|schema| self.projection.apply(&schema))
+                .map_err(|reason| input.damaged(&reason))?,
         };
         self.last_schema = Some((header.schema, Arc::clone(&schema)));
         let (mut block, mut normalized) = (Vec::new(), Vec::new());
+        let memory = &self.projection.fields.memory;
+        let mut reserved = memory.reserve(0)?;
         while !input.peek()?.is_empty() {
             let count = input.parse(datum::long)?;
             let length = input.parse(|rest| datum::bytes(rest).map(<[u8]>::len))?;
-            decompress(header.codec.as_deref().unwrap_or("null"), input.consumed(length), &mut block)
-                .map_err(|error| input.damaged(&format!("cannot decompress an Avro block: {error}")))?;
+            decompress(header.codec.as_deref().unwrap_or("null"), input.consumed(length), &mut block, memory, &mut reserved)
+                .map_err(|error| {
+                    error
+                        .downcast::<Error>()
+                        .unwrap_or_else(|error| input.damaged(&format!("cannot decompress an Avro block: {error}")))
+                })?;
             if !input.parse(|rest| Ok(datum::take(rest, SYNC_BYTES)? == header.sync.as_slice()))? {
                 return Err(input.damaged(&Malformed::Invalid("a block does not end in the sync marker")));
             }
@@ -69,7 +88,8 @@ impl Containers {
             let count = usize::try_from(count).ok().filter(|&count| count <= block.len().max(MAX_EMPTY_RECORDS));
             let mut rest = block.as_slice();
             for _ in 0..count.ok_or_else(wrong_count)? {
-                let datum = datum::normalize(&schema, rest, &mut normalized).map_err(|malformed| input.damaged(&malformed))?;
+                let datum = datum::normalize(&schema, rest, &mut normalized, memory.max_record)
+                    .map_err(|malformed| input.damaged(&malformed))?;
                 let (bytes, after) = rest.split_at(datum.length);
                 visit(Record { schema: &schema, datum, bytes, normalized: &normalized })?;
                 rest = after;
@@ -82,27 +102,35 @@ impl Containers {
     }
 }
 
-fn decompress(codec: &str, data: &[u8], block: &mut Vec<u8>) -> io::Result<()> {
-    let limit = MAX_BYTES as u64 + 1;
+/// An error of the budget is wrapped in the result.
+fn decompress(codec: &str, data: &[u8], block: &mut Vec<u8>, memory: &Memory, reserved: &mut Reservation) -> io::Result<()> {
+    let mut reserve = |bytes: usize| {
+        if bytes > memory.max_record {
+            return Err(io::Error::other(memory.too_large("it")));
+        }
+        reserved.resize(reserved.bytes().max(bytes + STEP_BYTES)).map_err(|error| io::Error::other(Error::from(error)))
+    };
     block.clear();
-    let length = match codec {
-        "null" => Read::take(data, limit).read_to_end(block)?,
-        "deflate" => flate2::bufread::DeflateDecoder::new(data).take(limit).read_to_end(block)?,
-        "zstandard" => zstd::Decoder::with_buffer(data)?.take(limit).read_to_end(block)?,
+    let mut reader: Box<dyn Read + '_> = match codec {
+        "null" => Box::new(data),
+        "deflate" => Box::new(flate2::bufread::DeflateDecoder::new(data)),
+        "zstandard" => Box::new(zstd::Decoder::with_buffer(data)?),
+        "bzip2" => Box::new(bzip2::bufread::MultiBzDecoder::new(data)),
+        "xz" => Box::new(lzma_rust2::XzReader::new_mem_limit(data, true, XZ_KIB)),
         "snappy" => {
             let (data, checksum) = data.split_last_chunk::<4>().ok_or(io::ErrorKind::UnexpectedEof)?;
-            let length = snap::raw::decompress_len(data)?;
-            if length <= MAX_BYTES {
-                *block = snap::raw::Decoder::new().decompress_vec(data)?;
-                let mut crc = flate2::Crc::new();
-                crc.update(block);
-                if crc.sum() != u32::from_be_bytes(*checksum) {
-                    return Err(io::Error::other("checksum mismatch"));
-                }
-            }
-            length
+            reserve(snap::raw::decompress_len(data)?)?;
+            *block = snap::raw::Decoder::new().decompress_vec(data)?;
+            let mut crc = flate2::Crc::new();
+            crc.update(block);
+            return if crc.sum() == u32::from_be_bytes(*checksum) { Ok(()) } else { Err(io::Error::other("checksum mismatch")) };
         }
         other => return Err(io::Error::other(format!("codec '{other:.40}' is not supported"))),
     };
-    if length > MAX_BYTES { Err(io::Error::other(format!("it exceeds {} MiB", MAX_BYTES >> 20))) } else { Ok(()) }
+    loop {
+        reserve(block.len())?;
+        if (&mut reader).take(STEP_BYTES as u64).read_to_end(block)? == 0 {
+            return Ok(());
+        }
+    }
 }

@@ -8,14 +8,16 @@ use std::sync::Arc;
 
 use arrow::datatypes::i256;
 
-use super::MAX_BYTES;
-use super::schema::{Kind, Type};
+use super::json;
+use super::schema::{Form, Kind, Type};
 
 /// The estimated size of a decoded value, apart from its bytes.
 const VALUE_BYTES: usize = 8;
 /// A record may decode to this size plus [`MAX_EXPANSION`] times its own. Nulls take no space in the input.
 const BASE_BYTES: usize = 1 << 20;
 const MAX_EXPANSION: usize = 1024;
+/// No memory limit admits a longer value.
+const MAX_LENGTH: usize = 256 << 20;
 /// The encoded branch numbers of `["null", T]`.
 const ABSENT: u8 = 0;
 const PRESENT: u8 = 2;
@@ -48,9 +50,9 @@ pub(super) struct Datum {
 }
 
 /// Reads the value at the start of `input` and replaces the contents of `output` with it.
-pub(super) fn normalize(schema: &Type, input: &[u8], output: &mut Vec<u8>) -> Result<Datum, Malformed> {
+pub(super) fn normalize(schema: &Type, input: &[u8], output: &mut Vec<u8>, max_bytes: usize) -> Result<Datum, Malformed> {
     output.clear();
-    let mut copier = Copier { input, input_bytes: input.len(), output, values: 0, defect: None };
+    let mut copier = Copier { input, input_bytes: input.len(), max_bytes, output, values: 0, defect: None };
     copier.value(schema, "%")?;
     Ok(Datum { length: input.len() - copier.input.len(), decoded_bytes: copier.decoded_bytes(), defect: copier.defect })
 }
@@ -76,8 +78,27 @@ pub(super) fn long(input: &mut &[u8]) -> Result<i64, Malformed> {
 }
 
 pub(super) fn bytes<'a>(input: &mut &'a [u8]) -> Result<&'a [u8], Malformed> {
-    let length = usize::try_from(long(input)?).ok().filter(|&length| length <= MAX_BYTES);
+    let length = usize::try_from(long(input)?).ok().filter(|&length| length <= MAX_LENGTH);
     take(input, length.ok_or(Malformed::Invalid("a length is negative or too large"))?)
+}
+
+/// Reads `bytes`, or a `fixed` of some size.
+pub(super) fn binary<'a>(input: &mut &'a [u8], size: Option<usize>) -> Result<&'a [u8], Malformed> {
+    match size {
+        Some(size) => take(input, size),
+        None => bytes(input),
+    }
+}
+
+pub(super) fn uuid(input: &mut &[u8]) -> Result<String, Malformed> {
+    let bits = take(input, 16)?.iter().fold(0_u128, |bits, &byte| (bits << 8) | u128::from(byte));
+    let hex = format!("{bits:032x}");
+    Ok([&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-"))
+}
+
+/// The size to which some bytes of input may decode.
+pub(super) fn max_decoded_bytes(consumed: usize, max_bytes: usize) -> usize {
+    max_bytes.min(BASE_BYTES + consumed * MAX_EXPANSION)
 }
 
 /// Reads the number of items in the next block of an array or a map; 0 at its end.
@@ -93,12 +114,13 @@ pub(super) fn item_count(input: &mut &[u8]) -> Result<i64, Malformed> {
 struct Copier<'a> {
     input: &'a [u8],
     input_bytes: usize,
+    max_bytes: usize,
     output: &'a mut Vec<u8>,
     values: usize,
     defect: Option<String>,
 }
 
-impl<'a> Copier<'a> {
+impl Copier<'_> {
     fn decoded_bytes(&self) -> usize {
         self.output.len() + self.values * VALUE_BYTES
     }
@@ -124,18 +146,16 @@ impl<'a> Copier<'a> {
             Kind::Float(size) => self.output.extend_from_slice(take(&mut self.input, *size)?),
             Kind::String => self.string(field)?,
             Kind::Bytes(size) => {
-                let value = self.binary(*size)?;
+                let value = binary(&mut self.input, *size)?;
                 self.put_bytes(value);
             }
             Kind::Decimal { size, limit, .. } => {
-                let value = self.binary(*size)?;
+                let value = binary(&mut self.input, *size)?;
                 self.decimal(value, *limit, field);
             }
-            Kind::FixedUuid => {
-                let bits = take(&mut self.input, 16)?.iter().fold(0_u128, |bits, &byte| (bits << 8) | u128::from(byte));
-                let hex = format!("{bits:032x}");
-                self.put_bytes([&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-").as_bytes());
-            }
+            Kind::FixedUuid => uuid(&mut self.input).map(|text| self.put_bytes(text.as_bytes()))?,
+            Kind::Recursive(_) => self.read_as(Form::Skipped, schema, field)?,
+            Kind::Read(form, inner) => self.read_as(*form, inner, field)?,
             Kind::Enum(symbols) => {
                 let symbol = usize::try_from(long(&mut self.input)?).ok().and_then(|index| symbols.get(index));
                 self.require(symbol.is_some(), field, "is not a symbol of its enum");
@@ -162,7 +182,7 @@ impl<'a> Copier<'a> {
                 return Ok(());
             }
             for _ in 0..count {
-                if self.decoded_bytes() > MAX_BYTES.min(BASE_BYTES + (self.input_bytes - self.input.len()) * MAX_EXPANSION) {
+                if self.decoded_bytes() > max_decoded_bytes(self.input_bytes - self.input.len(), self.max_bytes) {
                     return Err(Malformed::Invalid("an array or a map is too large"));
                 }
                 if has_keys {
@@ -192,11 +212,15 @@ impl<'a> Copier<'a> {
         Ok(())
     }
 
-    fn binary(&mut self, size: Option<usize>) -> Result<&'a [u8], Malformed> {
-        match size {
-            Some(size) => take(&mut self.input, size),
-            None => bytes(&mut self.input),
-        }
+    fn read_as(&mut self, form: Form, schema: &Type, field: &str) -> Result<(), Malformed> {
+        let (text, defect) = json::read(schema, &mut self.input, self.max_bytes)?;
+        self.require(defect.is_none() || form == Form::Skipped, field, defect.unwrap_or_default());
+        self.put_bytes(match form {
+            Form::Skipped => b"",
+            Form::Text => text.trim_matches('"').as_bytes(),
+            Form::Json => text.as_bytes(),
+        });
+        Ok(())
     }
 
     fn string(&mut self, field: &str) -> Result<(), Malformed> {

@@ -3,8 +3,11 @@
 use std::fmt::Display;
 use std::io::Read;
 
+use stoa_exec::Reservation;
+
 use super::datum::Malformed;
-use super::{MAX_BYTES, rejected};
+use super::rejected;
+use crate::format::memory::Memory;
 use crate::{Error, Origin, Result};
 
 const READ_BYTES: usize = 256 << 10;
@@ -14,11 +17,13 @@ pub(super) struct Input<'a> {
     origin: Origin,
     buffer: Vec<u8>,
     position: usize,
+    memory: &'a Memory,
+    reserved: Reservation,
 }
 
 impl<'a> Input<'a> {
-    pub fn new(reader: &'a mut dyn Read, origin: Origin) -> Input<'a> {
-        Input { reader, origin, buffer: Vec::new(), position: 0 }
+    pub fn new(reader: &'a mut dyn Read, origin: Origin, memory: &'a Memory) -> Result<Input<'a>> {
+        Ok(Input { reader, origin, buffer: Vec::new(), position: 0, memory, reserved: memory.reserve(0)? })
     }
 
     /// The error for damage that ends the reading.
@@ -61,10 +66,11 @@ impl<'a> Input<'a> {
     fn fill(&mut self) -> Result<bool> {
         self.buffer.drain(..self.position);
         self.position = 0;
-        if self.buffer.len() >= MAX_BYTES {
-            return Err(self.damaged(&format!("an Avro block or record exceeds {} MiB", MAX_BYTES >> 20)));
+        if self.buffer.len() >= self.memory.max_record {
+            return Err(self.damaged(&self.memory.too_large("an Avro block or record")));
         }
-        let wanted = self.buffer.len().max(READ_BYTES).min(MAX_BYTES - self.buffer.len());
+        let wanted = self.buffer.len().max(READ_BYTES).min(self.memory.max_record - self.buffer.len());
+        self.reserved.resize(self.reserved.bytes().max(self.buffer.len() + wanted))?;
         match Read::take(&mut *self.reader, wanted as u64).read_to_end(&mut self.buffer) {
             Ok(count) => Ok(count > 0),
             // The caller knows whether the source failed, and reports that instead.

@@ -7,6 +7,8 @@ mod batch;
 mod container;
 mod datum;
 mod input;
+mod json;
+mod projection;
 mod registry;
 mod schema;
 pub(super) mod unions;
@@ -18,26 +20,28 @@ use std::sync::Arc;
 
 use stoa_files::Cancel;
 
-use super::Messages;
 use super::mapping::Mapper;
+use super::{Decoder, Messages};
 use crate::source::SourceAccess;
 use crate::{Error, Origin, RejectKind, Rejected, Result, SourceSpec};
 use batch::{Batcher, Record, Source};
 use container::Containers;
 use datum::Malformed;
 use input::Input;
-use registry::{Lookup, Registry};
+use projection::Projection;
+use registry::{Lookup, Registry, SchemaId};
 use schema::Type;
 
 pub(super) use registry::refuse_registry_properties;
 
-/// The largest block or record, before and after decoding.
-const MAX_BYTES: usize = 128 << 20;
 /// The Confluent framing: a zero byte and a big-endian schema id.
 const FRAME_BYTES: usize = 5;
 
-/// The registry's answers for one file or one chunk of messages.
-type Lookups = HashMap<u32, Lookup>;
+/// The projected schemas of one file or one chunk of messages.
+struct Lookups<'a> {
+    projection: Projection<'a>,
+    known: HashMap<SchemaId, Lookup>,
+}
 
 /// Where the schema of a value outside a container comes from.
 enum Schemas {
@@ -47,28 +51,42 @@ enum Schemas {
 
 impl Schemas {
     /// Consumes the framing of a value and returns its schema id, or 0 if there is no framing.
-    fn id(&self, input: &mut &[u8]) -> std::result::Result<u32, Malformed> {
-        match self {
-            Schemas::Inline(_) => Ok(0),
-            Schemas::Registry(_) => match *datum::take(input, FRAME_BYTES)? {
-                [0, a, b, c, d] => Ok(u32::from_be_bytes([a, b, c, d])),
+    fn id(&self, input: &mut &[u8]) -> std::result::Result<SchemaId, Malformed> {
+        match (self, input.first()) {
+            (Schemas::Inline(_), _) => Ok(SchemaId::Number(0)),
+            (_, Some(1)) => datum::take(input, 1).and_then(|_| datum::uuid(input)).map(SchemaId::Guid),
+            _ => match *datum::take(input, FRAME_BYTES)? {
+                [0, a, b, c, d] => Ok(SchemaId::Number(u32::from_be_bytes([a, b, c, d]))),
                 _ => Err(Malformed::Invalid("the magic byte of the schema registry framing is missing")),
             },
         }
     }
 
-    fn get<'a>(&self, id: u32, lookups: &'a mut Lookups) -> Result<&'a Lookup> {
-        Ok(match (lookups.entry(id), self) {
+    fn get<'a>(&self, id: SchemaId, Lookups { projection, known }: &'a mut Lookups<'_>) -> Result<&'a Lookup> {
+        Ok(match (known.entry(id), self) {
             (Entry::Occupied(entry), _) => entry.into_mut(),
-            (Entry::Vacant(entry), Schemas::Inline(schema)) => entry.insert(Ok(Arc::clone(schema))),
-            (Entry::Vacant(entry), Schemas::Registry(registry)) => entry.insert(registry.schema(id)?),
+            (Entry::Vacant(entry), Schemas::Inline(schema)) => entry.insert(projection.apply(schema)),
+            (Entry::Vacant(entry), Schemas::Registry(registry)) => {
+                let lookup = registry.schema(entry.key())?;
+                entry.insert(lookup.and_then(|schema| projection.apply(&schema)))
+            }
         })
+    }
+}
+
+impl Decoder {
+    /// Makes each Avro value one string of JSON.
+    pub(crate) fn read_avro_as_json(&mut self) {
+        if let Some(avro) = self.avro_mut() {
+            avro.is_json = true;
+        }
     }
 }
 
 /// Decodes the Avro files or messages of a pipeline.
 pub(super) struct AvroReader {
     schemas: Option<Schemas>,
+    is_json: bool,
 }
 
 impl AvroReader {
@@ -86,13 +104,14 @@ impl AvroReader {
             (None, Some(text)) => Some(Schemas::Inline(Type::parse(text, &[]).map_err(Error::Invalid)?)),
             (None, None) => None,
         };
-        Ok(AvroReader { schemas })
+        Ok(AvroReader { schemas, is_json: false })
     }
 
     /// Reads a container or a sequence of values. Damage that hides the next record is an [`Error::Record`] for the whole file.
     /// Leaves out the first `skipped` records, and returns the number of all.
     pub fn read_file<'a>(&self, input: &mut dyn Read, name: &'a str, skipped: u64, mapper: Mapper<'a>) -> Result<u64> {
-        let mut input = Input::new(input, Origin::File { name: name.to_owned(), line: None });
+        let projection = Projection { fields: mapper.fields, is_json: self.is_json };
+        let mut input = Input::new(input, Origin::File { name: name.to_owned(), line: None }, &mapper.fields.memory)?;
         let mut batcher = Batcher::new(Source::File(name), mapper);
         let mut number = 0;
         let mut visit = |record: Record<'_>| {
@@ -102,16 +121,18 @@ impl AvroReader {
         let start = input.peek()?;
         match (&self.schemas, start.is_empty(), start.starts_with(container::MAGIC)) {
             (_, true, _) => {}
-            (Some(schemas), _, false) => read_sequence(schemas, &mut input, &mut visit)?,
-            _ => Containers::default().read(&mut input, &mut visit)?,
+            (Some(schemas), _, false) => read_sequence(schemas, projection, &mut input, &mut visit)?,
+            _ => Containers::new(projection).read(&mut input, &mut visit)?,
         }
         batcher.flush().map(|()| number)
     }
 
     /// Reads messages that each hold one value or one container. A malformed message is rejected alone.
     pub fn read_messages<'a>(&self, messages: &'a Messages, mapper: Mapper<'a>) -> Result<()> {
+        let projection = Projection { fields: mapper.fields, is_json: self.is_json };
         let mut batcher = Batcher::new(Source::Messages(messages), mapper);
-        let (mut containers, mut lookups, mut normalized) = (Containers::default(), Lookups::new(), Vec::new());
+        let (mut containers, mut lookups, mut normalized) =
+            (Containers::new(projection), Lookups { projection, known: HashMap::new() }, Vec::new());
         for (index, (_, range)) in messages.entries.iter().enumerate() {
             let message = &messages.bytes[range.clone()];
             match &self.schemas {
@@ -126,13 +147,18 @@ impl AvroReader {
     }
 }
 
-fn read_sequence(schemas: &Schemas, input: &mut Input<'_>, visit: &mut dyn FnMut(Record<'_>) -> Result<()>) -> Result<()> {
-    let (mut lookups, mut normalized) = (Lookups::new(), Vec::new());
+fn read_sequence(
+    schemas: &Schemas,
+    projection: Projection<'_>,
+    input: &mut Input<'_>,
+    visit: &mut dyn FnMut(Record<'_>) -> Result<()>,
+) -> Result<()> {
+    let (mut lookups, mut normalized) = (Lookups { projection, known: HashMap::new() }, Vec::new());
     while !input.peek()?.is_empty() {
         let id = input.parse(|rest| schemas.id(rest))?;
         let schema = schemas.get(id, &mut lookups)?.as_ref().map_err(|reason| input.damaged(reason))?;
         let datum = input.parse(|rest| {
-            let datum = datum::normalize(schema, rest, &mut normalized)?;
+            let datum = datum::normalize(schema, rest, &mut normalized, projection.max_bytes())?;
             datum::take(rest, datum.length).map(|_| datum)
         })?;
         if datum.length == 0 && matches!(schemas, Schemas::Inline(_)) {
@@ -147,9 +173,10 @@ fn read_sequence(schemas: &Schemas, input: &mut Input<'_>, visit: &mut dyn FnMut
 fn read_value<'a>(
     schemas: &Schemas,
     mut bytes: &'a [u8],
-    lookups: &'a mut Lookups,
+    lookups: &'a mut Lookups<'_>,
     normalized: &'a mut Vec<u8>,
 ) -> Result<std::result::Result<Record<'a>, String>> {
+    let max_bytes = lookups.projection.max_bytes();
     let lookup = match schemas.id(&mut bytes) {
         Ok(id) => schemas.get(id, lookups)?,
         Err(malformed) => return Ok(Err(malformed.to_string())),
@@ -158,7 +185,7 @@ fn read_value<'a>(
         Ok(schema) => schema,
         Err(reason) => return Ok(Err(reason.clone())),
     };
-    Ok(match datum::normalize(schema, bytes, normalized) {
+    Ok(match datum::normalize(schema, bytes, normalized, max_bytes) {
         Ok(datum) if datum.length == bytes.len() => Ok(Record { schema, datum, bytes, normalized }),
         Ok(datum) => Err(format!("the message has {} trailing bytes after its Avro record", bytes.len() - datum.length)),
         Err(malformed) => Err(malformed.to_string()),
@@ -166,11 +193,11 @@ fn read_value<'a>(
 }
 
 /// Reads the container twice, so that no record of a damaged message is loaded.
-fn read_container(containers: &mut Containers, index: usize, message: &[u8], batcher: &mut Batcher<'_>) -> Result<()> {
-    let origin = batcher.source.origin(index);
+fn read_container(containers: &mut Containers<'_>, index: usize, message: &[u8], batcher: &mut Batcher<'_>) -> Result<()> {
+    let (origin, memory) = (batcher.source.origin(index), &containers.projection.fields.memory);
     let (mut first, mut second) = (message, message);
-    match containers.read(&mut Input::new(&mut first, origin.clone()), &mut |_| Ok(())) {
-        Ok(()) => containers.read(&mut Input::new(&mut second, origin), &mut |record| batcher.push(index, record)),
+    match containers.read(&mut Input::new(&mut first, origin.clone(), memory)?, &mut |_| Ok(())) {
+        Ok(()) => containers.read(&mut Input::new(&mut second, origin, memory)?, &mut |record| batcher.push(index, record)),
         Err(Error::Record(damage)) => batcher.reject(index, damage.reason, message),
         Err(error) => Err(error),
     }

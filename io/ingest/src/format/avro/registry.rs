@@ -3,6 +3,7 @@
 //! Only the registry's own answer can make a record bad. Every other failure fails the batch, so that an outage skips nothing.
 
 use std::collections::HashMap;
+use std::fmt;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
@@ -24,11 +25,27 @@ const CACHE_ENTRIES: usize = 1024;
 /// An id changes its meaning only if the registry is rebuilt.
 const CACHE_LIFETIME: Duration = Duration::from_secs(300);
 
-type Cache = HashMap<(Endpoint, u32), (Instant, Arc<Type>)>;
+type Cache = HashMap<(Endpoint, SchemaId), (Instant, Arc<Type>)>;
 static CACHE: LazyLock<Mutex<Cache>> = LazyLock::new(Mutex::default);
 
 /// A schema, or the reason to reject the records that have its id.
 pub(super) type Lookup = std::result::Result<Arc<Type>, String>;
+
+/// The framing of a value has a zero byte and a number, or the byte 1 and a GUID.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(super) enum SchemaId {
+    Number(u32),
+    Guid(String),
+}
+
+impl fmt::Display for SchemaId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            SchemaId::Number(number) => number.fmt(f),
+            SchemaId::Guid(guid) => guid.fmt(f),
+        }
+    }
+}
 
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct Endpoint {
@@ -77,8 +94,8 @@ impl Registry {
         Ok(Registry { endpoint: Endpoint { url, login: login(source)? }, cancel: cancel.clone() })
     }
 
-    pub fn schema(&self, id: u32) -> Result<Lookup> {
-        let key = (self.endpoint.clone(), id);
+    pub fn schema(&self, id: &SchemaId) -> Result<Lookup> {
+        let key = (self.endpoint.clone(), id.clone());
         if let Some((_, schema)) = CACHE.lock().get(&key).filter(|(fetched, _)| fetched.elapsed() < CACHE_LIFETIME) {
             return Ok(Ok(Arc::clone(schema)));
         }
@@ -93,12 +110,12 @@ impl Registry {
         Ok(lookup)
     }
 
-    fn fetch(&self, id: u32) -> Result<Lookup> {
+    fn fetch(&self, id: &SchemaId) -> Result<Lookup> {
         let unknown = || Err(format!("schema id {id} does not exist in the schema registry"));
-        if i32::try_from(id).is_err() {
+        if matches!(id, SchemaId::Number(number) if i32::try_from(*number).is_err()) {
             return Ok(unknown());
         }
-        let (status, document) = self.get(&["schemas", "ids", &id.to_string()])?;
+        let (status, document) = self.get_schema(id)?;
         if status == 404 && (document["error_code"] == SCHEMA_NOT_FOUND || self.serves_other_schema(id)?) {
             return Ok(unknown());
         }
@@ -112,12 +129,12 @@ impl Registry {
     }
 
     /// Distinguishes an unknown id from a wrong URL or a failing proxy when a 404 has no error code.
-    fn serves_other_schema(&self, id: u32) -> Result<bool> {
-        let known = CACHE.lock().keys().find(|key| key.0 == self.endpoint && key.1 != id).map(|key| key.1);
+    fn serves_other_schema(&self, id: &SchemaId) -> Result<bool> {
+        let known = CACHE.lock().keys().find(|key| key.0 == self.endpoint && key.1 != *id).map(|key| key.1.clone());
         let Some(known) = known else { return Ok(false) };
-        let status = |id: u32| self.get(&["schemas", "ids", &id.to_string()]).map(|(status, _)| status);
+        let status = |id: &SchemaId| self.get_schema(id).map(|(status, _)| status);
         // The second request rules out an outage that has just ended.
-        Ok(status(known)? == 200 && status(id)? == 404)
+        Ok(status(&known)? == 200 && status(id)? == 404)
     }
 
     /// Appends the schemas that a document refers to, each after its own references.
@@ -130,7 +147,8 @@ impl Registry {
             if seen.len() == MAX_REFERENCES {
                 return Err(Error::Invalid(self.message(&format!("a schema has more than {MAX_REFERENCES} references"))));
             }
-            let (status, referenced) = self.get(&["subjects", &name.0, "versions", &name.1])?;
+            // A soft-deleted version still describes the records that were written with it.
+            let (status, referenced) = self.get(&["subjects", &name.0, "versions", &name.1], Some("deleted=true"))?;
             let text = self.schema_text(status, &referenced)?;
             seen.push(name);
             self.references(&referenced, seen, texts)?;
@@ -150,9 +168,14 @@ impl Registry {
         }
     }
 
+    fn get_schema(&self, id: &SchemaId) -> Result<(u16, Value)> {
+        self.get(&["schemas", if matches!(id, SchemaId::Guid(_)) { "guids" } else { "ids" }, &id.to_string()], None)
+    }
+
     /// The status and the body, which is null unless it is JSON.
-    fn get(&self, path: &[&str]) -> Result<(u16, Value)> {
+    fn get(&self, path: &[&str], query: Option<&str>) -> Result<(u16, Value)> {
         let mut url = self.endpoint.url.clone();
+        url.set_query(query.or(self.endpoint.url.query()));
         if let Ok(mut segments) = url.path_segments_mut() {
             segments.pop_if_empty().extend(path);
         }

@@ -8,22 +8,24 @@
 //! | null | optional string |
 //! | record without fields | map |
 //! | union with one branch other than null | optional value |
+//! | decimal of more than 76 digits | string |
 //! | other union | optional record with an optional field for each branch |
 
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 
 use arrow::datatypes::{DECIMAL256_MAX_PRECISION, i256};
 use serde_json::{Value, json};
 
 use super::unions::{BRANCH, UNION};
+use crate::connect::{DECIMAL, Temporal, VARIABLE_DECIMAL};
 
 const MAX_DEPTH: usize = 32;
 /// References to named types can make a short schema expand exponentially.
 const MAX_TYPES: usize = 10_000;
 const MAX_NAME_BYTES: usize = 1024;
 
-type Parsed = Result<Arc<Type>, String>;
+pub(super) type Parsed = Result<Arc<Type>, String>;
 pub(super) type Members = Vec<(String, Arc<Type>)>;
 
 pub(super) enum Kind {
@@ -49,14 +51,40 @@ pub(super) enum Kind {
     Map(Arc<Type>),
     Record(Members),
     Union(Vec<Arc<Type>>),
+    /// A reference to a record from within its own definition.
+    Recursive(Definition),
+    /// [`super::projection`] has decided to read the type in another form.
+    Read(Form, Arc<Type>),
+}
+
+/// Set once the definition is complete.
+type Definition = Arc<OnceLock<Weak<Type>>>;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Form {
+    /// An empty string.
+    Skipped,
+    /// The text of a [`Meaning`].
+    Text,
+    Json,
+}
+
+/// A logical type that [`crate::connect`] converts to text.
+#[derive(Clone, Copy)]
+pub(super) enum Meaning {
+    Temporal(Temporal),
+    /// With its scale.
+    Decimal(i64),
+    VariableDecimal,
 }
 
 pub(super) struct Type {
     pub kind: Kind,
     /// Its name as a branch of a union.
-    name: String,
-    /// The logical type of an int or a long.
-    logical: Option<String>,
+    pub name: String,
+    /// Its `logicalType`.
+    pub logical: Option<String>,
+    pub meaning: Option<Meaning>,
     /// The number of types in it, including itself.
     pub width: usize,
     depth: usize,
@@ -71,7 +99,8 @@ impl Type {
         parsed.map_err(|reason| format!("invalid Avro schema: {reason}"))
     }
 
-    fn checked(kind: Kind, name: &str, logical: Option<&str>) -> Parsed {
+    /// `schema` has its annotations.
+    pub fn checked(kind: Kind, name: &str, schema: &Value) -> Parsed {
         let children: Vec<&Arc<Type>> = match &kind {
             Kind::Array(item) | Kind::Map(item) => vec![item],
             Kind::Record(fields) => fields.iter().map(|(_, field)| field).collect(),
@@ -83,7 +112,8 @@ impl Type {
         if width > MAX_TYPES || depth > MAX_DEPTH {
             return Err(format!("it has more than {MAX_TYPES} types or {MAX_DEPTH} levels"));
         }
-        Ok(Arc::new(Type { kind, name: name.to_owned(), logical: logical.map(str::to_owned), width, depth }))
+        let (logical, meaning) = (identifier(&schema["logicalType"]).ok().map(str::to_owned), meaning(&kind, name, schema));
+        Ok(Arc::new(Type { kind, name: name.to_owned(), logical, meaning, width, depth }))
     }
 
     pub fn is_null(&self) -> bool {
@@ -96,7 +126,7 @@ impl Type {
             Kind::Null => json!(["null", "string"]),
             Kind::Int | Kind::Long if self.logical.is_some() => json!({"type": self.name, "logicalType": self.logical}),
             Kind::Boolean | Kind::Int | Kind::Long | Kind::Float(_) => json!({"type": self.name}),
-            Kind::String | Kind::Enum(_) | Kind::FixedUuid => json!({"type": "string"}),
+            Kind::String | Kind::Enum(_) | Kind::FixedUuid | Kind::Recursive(_) | Kind::Read(..) => json!({"type": "string"}),
             Kind::Bytes(_) => json!({"type": "bytes"}),
             Kind::Decimal { precision, scale, .. } => {
                 json!({"type": "bytes", "logicalType": "decimal", "precision": precision, "scale": scale})
@@ -126,9 +156,9 @@ pub(super) fn record<'a>(fields: impl IntoIterator<Item = (&'a str, Value)>) -> 
     json!({"type": "record", "name": "normalized", "fields": fields})
 }
 
-/// The named types by full name. `None`: the definition is still being parsed.
+/// The named types by full name.
 #[derive(Default)]
-struct Names(HashMap<String, Option<Arc<Type>>>);
+struct Names(HashMap<String, Arc<Type>>);
 
 impl Names {
     fn parse(&mut self, schema: &Value, namespace: &str) -> Parsed {
@@ -152,11 +182,10 @@ impl Names {
             "record" | "error" | "enum" | "fixed" if schema.is_object() => return self.define(name, schema, namespace),
             _ => {
                 let found = self.0.get(&full_name(name, namespace)).or_else(|| self.0.get(name));
-                let found = found.ok_or_else(|| format!("type '{name}' is not defined"))?;
-                return found.clone().ok_or_else(|| format!("recursive type '{name}' is not supported"));
+                return found.cloned().ok_or_else(|| format!("type '{name}' is not defined"));
             }
         };
-        Type::checked(kind, name, identifier(&schema["logicalType"]).ok())
+        Type::checked(kind, name, schema)
     }
 
     fn union(&mut self, branches: &[Value], namespace: &str) -> Parsed {
@@ -164,7 +193,7 @@ impl Names {
         if branches.iter().any(|branch| matches!(branch.kind, Kind::Union(_))) {
             return Err("a union contains a union".to_owned());
         }
-        Type::checked(Kind::Union(branches), "union", None)
+        Type::checked(Kind::Union(branches), "union", &Value::Null)
     }
 
     fn define(&mut self, keyword: &str, schema: &Value, namespace: &str) -> Parsed {
@@ -172,7 +201,8 @@ impl Names {
         let namespace = name.rsplit_once('.').map_or("", |(namespace, _)| namespace);
         let missing = |key: &str| format!("type '{name}' has no valid '{key}'");
         let list = |key: &str| schema[key].as_array().ok_or_else(|| missing(key));
-        self.0.insert(name.clone(), None);
+        let definition = Definition::default();
+        self.0.insert(name.clone(), Type::checked(Kind::Recursive(definition.clone()), &name, &Value::Null)?);
         let kind = match keyword {
             "fixed" => binary(schema, Some(schema["size"].as_u64().ok_or_else(|| missing("size"))? as usize))?,
             "enum" => {
@@ -186,8 +216,9 @@ impl Names {
                 Kind::Record(fields)
             }
         };
-        let defined = Type::checked(kind, &name, None)?;
-        self.0.insert(name, Some(Arc::clone(&defined)));
+        let defined = Type::checked(kind, &name, schema)?;
+        definition.get_or_init(|| Arc::downgrade(&defined));
+        self.0.insert(name, Arc::clone(&defined));
         Ok(defined)
     }
 }
@@ -208,15 +239,45 @@ fn binary(schema: &Value, size: Option<usize>) -> Result<Kind, String> {
         Some("decimal") => {
             let precision = schema["precision"].as_u64().unwrap_or(0);
             let scale = schema.get("scale").map_or(Some(0), Value::as_u64).unwrap_or(u64::MAX);
-            if !(1..=u64::from(DECIMAL256_MAX_PRECISION)).contains(&precision) || scale > precision {
-                return Err(format!(
-                    "a decimal needs a precision of 1 to {DECIMAL256_MAX_PRECISION} and a scale that is not larger"
-                ));
+            if precision == 0 || scale > precision {
+                return Err("a decimal needs a positive precision and a scale that is not larger".to_owned());
+            }
+            if precision > u64::from(DECIMAL256_MAX_PRECISION) {
+                return Ok(Kind::Bytes(size));
             }
             let precision = precision as u32;
             Ok(Kind::Decimal { size, precision, scale, limit: i256::from_i128(10).wrapping_pow(precision) })
         }
         Some("uuid") if size == Some(16) => Ok(Kind::FixedUuid),
         _ => Ok(Kind::Bytes(size)),
+    }
+}
+
+fn meaning(kind: &Kind, name: &str, schema: &Value) -> Option<Meaning> {
+    let (connect, logical) = (schema["connect.name"].as_str().unwrap_or(name), schema["logicalType"].as_str());
+    match kind {
+        Kind::Int | Kind::Long => Temporal::named(connect).or_else(|| temporal(logical?)).map(Meaning::Temporal),
+        Kind::Bytes(_) | Kind::Decimal { .. } if logical == Some("decimal") => {
+            Some(Meaning::Decimal(schema.get("scale").map_or(Some(0), Value::as_i64)?))
+        }
+        Kind::Bytes(_) if connect == DECIMAL => {
+            schema["connect.parameters"]["scale"].as_str()?.parse().ok().map(Meaning::Decimal)
+        }
+        Kind::Record(fields) if connect == VARIABLE_DECIMAL => {
+            let [(_, scale), (_, value)] = &fields[..] else { return None };
+            matches!((&scale.kind, &value.kind), (Kind::Int, Kind::Bytes(None))).then_some(Meaning::VariableDecimal)
+        }
+        _ => None,
+    }
+}
+
+fn temporal(logical: &str) -> Option<Temporal> {
+    let Some((name, unit)) = logical.rsplit_once('-') else { return (logical == "date").then_some(Temporal::Date) };
+    let (_, digits) = [("millis", 3), ("micros", 6), ("nanos", 9)].into_iter().find(|(own, _)| *own == unit)?;
+    match name {
+        "time" => Some(Temporal::Time(digits)),
+        "timestamp" => Some(Temporal::Instant(digits)),
+        "local-timestamp" => Some(Temporal::Timestamp(digits)),
+        _ => None,
     }
 }

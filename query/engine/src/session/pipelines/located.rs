@@ -39,8 +39,9 @@ pub(crate) fn write(
     let reader = SliceReader::new(task, target.def, &writes.names().source_access()?, ctx)?;
     let (rejects, counts) = (Rejects::new(&ctx.memory), WriteCounts::default());
     let is_checked = bound.plan.verb == Verb::Insert(OnDuplicate::Refuse) && !target.def.unique_keys.is_empty();
-    let ignore =
-        is_checked.then(|| compile_batches(writes.queries(), bound.plan.def().clone(), OnDuplicate::Skip, None)).transpose()?;
+    let ignore = is_checked
+        .then(|| compile_batches(writes.queries(), bound.plan.def().clone(), OnDuplicate::Skip, None, false))
+        .transpose()?;
     let (ignore, host) = (ignore.as_ref().map(|plan| &*plan.program), SessionHost { writes, def: target.def, values: &[], ctx });
     let mut writer = Writer { host, target, bound, ignore, skip: task.skip, rejects, counts, refused: 0, failure: None };
     let mut slices = vec![];

@@ -4,19 +4,20 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use stoa_columnstore::TableDef;
-use stoa_ingest::internal::{Slice, SliceReader, Task};
+use stoa_ingest::internal::{Slice, SliceReader, StreamSpec, Task};
 use stoa_ingest::{FieldSpec, FormatSpec, SkipErrors};
+use stoa_sql::internal::{BoundStream, StreamClauses, bind_stream};
 use stoa_sql::{PipelineDefinition, PipelineField};
 
 use super::on_leaves::OnLeaves;
 use super::transform::TransformPlanner;
-use crate::Result;
 use crate::names::view::table_info;
 use crate::pipelines::Pipeline;
 use crate::statements::expressions::is_generated;
 use crate::write_plan::WritePlan;
 use crate::writes::Writes;
 use crate::writes::compile::compile_batches;
+use crate::{Error, Result};
 
 /// The plan of a pipeline's batches. It is valid until the pipeline or its table is altered.
 pub(crate) struct BatchPlan {
@@ -76,13 +77,28 @@ impl Bound {
     fn new(writes: &Writes, pipeline: &Pipeline, def: &Arc<TableDef>) -> Result<Bound> {
         let definition = &pipeline.definition_to_bind(def);
         let generated = Vec::from_iter((0..def.columns.len()).filter(|ordinal| is_generated(def, *ordinal)));
-        let bound = stoa_sql::bind_pipeline(definition, &table_info(def), &generated, &writes.queries().view())?;
+        let (bound, BoundStream { key_fields, attributes, delete_when }) =
+            bind_stream(definition, &table_info(def), &generated, &writes.queries().view())?;
         let field = |PipelineField { name, column, path, default }| FieldSpec { name, column, path, default };
         let fields = bound.fields.into_iter().map(field).collect();
         let implicit = !pipeline.definition.has_field_list();
         let format =
             FormatSpec { format: definition.format.clone(), fields, implicit, zone: writes.cx().variables.zone().name() };
-        let mut planner = TransformPlanner::new(writes, def, &format, bound.now);
+        let (clauses, fields) = (definition.stream(), key_fields.into_iter().map(field).collect());
+        let stream = StreamSpec {
+            key: clauses.key_format.clone().map(|own| FormatSpec {
+                format: own,
+                fields,
+                implicit: false,
+                zone: format.zone.clone(),
+            }),
+            attributes,
+            delete_when: delete_when.map(|slot| slot as u32),
+            tombstones_delete: clauses.tombstones_delete == Some(true),
+            is_debezium: clauses.is_debezium,
+        };
+        check_stream(writes, def, clauses, &stream)?;
+        let mut planner = TransformPlanner::new(writes, def, &format, &stream, bound.now);
         for (column, query) in bound.values {
             planner.push(column, query)?;
         }
@@ -97,13 +113,26 @@ impl Bound {
                 slices: vec![],
                 batch_id: 0,
                 dialect: definition.dialect.casts(),
-                root: vec![],
+                root: clauses.root.clone(),
+                stream,
             },
-            plan: compile_batches(writes.queries(), def.clone(), definition.on_duplicate, bound.update)?,
+            plan: compile_batches(writes.queries(), def.clone(), definition.on_duplicate, bound.update, clauses.deletes())?,
             reads_ids: planned.reads_ids,
             cacheable: bound.cacheable && planned.cacheable,
         })
     }
+}
+
+fn check_stream(writes: &Writes, def: &TableDef, clauses: &StreamClauses, stream: &StreamSpec) -> Result<()> {
+    // An older coordinator could not read the stored definition.
+    if (*clauses != StreamClauses::default() || !stream.attributes.is_empty()) && writes.store().has_old_leaf_writes() {
+        let what = "ROOT, message attributes and change streams require feature level 2";
+        return Err(Error::Invalid(format!("{what}: upgrade and start all nodes (see SHOW CLUSTER NODES)")));
+    }
+    if clauses.deletes() && def.unique_keys.first().is_none_or(|key| key.name != "PRIMARY") {
+        return Err(Error::Invalid(format!("table '{}' has no primary key, which a pipeline needs to delete rows", def.name)));
+    }
+    Ok(())
 }
 
 /// `STOP_ON_ERROR OFF` skips the bad record, never its whole batch.

@@ -1,6 +1,7 @@
 //! TEST PIPELINE: returns the rows of the next batch. It changes no table, offset or sequence, and checks no unique key.
 
-use arrow::array::RecordBatch;
+use arrow::array::{AsArray, RecordBatch};
+use arrow::compute::{filter_record_batch, not};
 use stoa_columnstore::TableDef;
 use stoa_exec::write::id_columns;
 use stoa_exec::{CancelToken, row_bytes};
@@ -37,13 +38,20 @@ pub(crate) fn run(writes: &Writes, pipeline: &Pipeline, limit: Option<u64>, canc
             cancel,
         )
     };
+    let (has_deletions, mut deletions) = (task.stream.deletes(), 0);
     let ctx = writes.store().write_context(cancel);
     let mut reader = BatchReader::new(task, &def, &writes.names().source_access()?, &ctx, writes.store().worker_threads())?;
     let (mut batches, mut memory) = (vec![], ctx.memory.reserve("the result of TEST PIPELINE"));
     let mut wanted = limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX);
     while wanted > 0
-        && let Some(rows) = reader.next_rows()?
+        && let Some(mut rows) = reader.next_rows()?
     {
+        if has_deletions {
+            let deletes = rows.remove_column(def.columns.len());
+            deletions += deletes.as_boolean().true_count() as u64;
+            rows =
+                not(deletes.as_boolean()).and_then(|kept| filter_record_batch(&rows, &kept)).map_err(stoa_exec::Error::from)?;
+        }
         let taken = rows.num_rows().min(wanted);
         wanted -= taken;
         for first in (0..taken).step_by(RESULT_ROWS) {
@@ -51,6 +59,9 @@ pub(crate) fn run(writes: &Writes, pipeline: &Pipeline, limit: Option<u64>, canc
             memory.grow(result.batches.iter().map(row_bytes).sum())?;
             batches.extend(result.batches);
         }
+    }
+    if deletions > 0 {
+        writes.cx().diagnostics.warn(format!("the result omits {}", count(deletions, "deleting record")));
     }
     if wanted > 0 {
         let (report, spooled) = reader.finish()?;

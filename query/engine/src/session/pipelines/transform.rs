@@ -3,6 +3,7 @@
 use stoa_columnstore::TableDef;
 use stoa_error::Cause;
 use stoa_exec::write::{RowProgram, id_columns};
+use stoa_ingest::internal::StreamSpec;
 use stoa_ingest::{CheckSpec, ComputedValue, FormatSpec, TransformSpec};
 use stoa_plan::{DataType, Literal, Query, Value};
 use stoa_sql::{RowQuery, RowSelection, RowValue, TableColumn, TableInfo};
@@ -34,13 +35,22 @@ pub(crate) struct PlannedTransform {
 }
 
 impl<'a> TransformPlanner<'a> {
-    pub fn new(writes: &'a Writes, def: &'a TableDef, format: &'a FormatSpec, now: i64) -> TransformPlanner<'a> {
+    pub fn new(
+        writes: &'a Writes,
+        def: &'a TableDef,
+        format: &'a FormatSpec,
+        stream: &StreamSpec,
+        now: i64,
+    ) -> TransformPlanner<'a> {
         let mut slots = rules::scanned(def);
         let columns = std::mem::take(&mut slots.columns);
         let mut planner =
             TransformPlanner { writes, def, format, now, columns, slots, column_slots: vec![], values: vec![], cacheable: true };
-        for field in &format.fields {
+        for field in stream.fields(format) {
             planner.add_slot(field.column.map(|ordinal| ordinal as usize), DataType::Utf8);
+        }
+        for attribute in &stream.attributes {
+            planner.add_slot(None, attribute.data_type());
         }
         planner.add_slot(None, DataType::Utf8);
         planner.add_slot(None, DataType::Int64);

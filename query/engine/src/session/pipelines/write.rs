@@ -71,7 +71,8 @@ impl BatchPlan {
 
     fn count_ignored(&self, written: Written) -> Written {
         let ignores = self.pipeline.definition.on_duplicate == OnDuplicate::Skip;
-        Written { ignored: if ignores { written.counts.proposed.saturating_sub(written.counts.inserted) } else { 0 }, ..written }
+        let applied = written.counts.inserted + written.report.slices.iter().map(|slice| slice.deletions).sum::<u64>();
+        Written { ignored: if ignores { written.counts.proposed.saturating_sub(applied) } else { 0 }, ..written }
     }
 
     /// Whether the table may have refused a row, or would refuse one before the bad record that the reader found.

@@ -40,13 +40,15 @@ pub(crate) fn compile_batches(
     def: Arc<TableDef>,
     on_duplicate: OnDuplicate,
     update: Option<(Query, Vec<String>)>,
+    has_deletions: bool,
 ) -> Result<WritePlan> {
     update.iter().try_for_each(|(_, assigned)| check_assigned(&def, assigned))?;
     let (on_duplicate, update) = if def.unique_keys.is_empty() { (OnDuplicate::Refuse, None) } else { (on_duplicate, update) };
     let set_list =
         update.map(|(bound, assigned)| queries.physical_over_rows(bound).map(|query| SetList::new(&def, query, &assigned)));
     let clause = Clause { kind: insert_kind(&def, on_duplicate, None)?, columns: &[] };
-    let draft = Draft { set_list: set_list.transpose()?, ..Draft::new(Verb::Insert(on_duplicate), vec![clause]) };
+    let mut draft = Draft { set_list: set_list.transpose()?, ..Draft::new(Verb::Insert(on_duplicate), vec![clause]) };
+    draft.options.changed.has_deletions = has_deletions;
     let (table, compiler) = (def.name.clone(), Compiler::new(queries, def));
     let mut steps = compiler.steps(&draft)?;
     steps.iter_mut().for_each(|step| step.rules = None);

@@ -34,7 +34,7 @@ pub use merge::{BoundMerge, StepKind, bind_merge_steps};
 pub use on_conflict::bind_duplicate_update;
 use own_table::{ADDRESS, TARGET};
 pub use own_table::{CHANGED, DUPLICATES};
-pub use pipeline::{BoundPipeline, PipelineField, bind_pipeline};
+pub use pipeline::{BoundPipeline, BoundStream, PipelineField, bind_pipeline, bind_stream};
 
 use super::{Binder, Namespace, OwnTable, Plans, Relation, aggregates, column, project, template};
 use crate::error::nearest;

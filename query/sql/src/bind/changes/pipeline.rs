@@ -1,23 +1,25 @@
-//! The field list, SET, WHERE and ON DUPLICATE KEY UPDATE of a pipeline.
+//! The field list, SET, WHERE, DELETE WHEN and ON DUPLICATE KEY UPDATE of a pipeline.
 //!
-//! A record is a row of numbered slots: its fields, the source file, the batch id, and then one slot per computed value. Each value has a
-//! query of its own over earlier slots, so that the reader can name the column of an error.
+//! A record is a row of numbered slots: its fields, those of its key, the attributes of its message, the source file, the batch id, and
+//! then one slot per computed value. Each value has a query of its own, so that the reader can name the column of an error.
 
 use std::ops::ControlFlow;
 
 use sqlparser::ast::{Expr as Ast, Ident, Query as Select, Visitor};
 use sqlparser::tokenizer::TokenWithSpan;
 use stoa_functions::internal::mysql::is_year;
+use stoa_plan::internal::MessageAttribute;
+use stoa_plan::pipeline::SourceKind;
 use stoa_plan::{DataType, Expr, Field, Literal, Node, Plan, Query, ScanColumn, names};
 
 use super::own_table::RECORDS;
 use super::{broken, defaults, missing_column, on_conflict, position, quoted};
 use crate::bind::mysql::assigned_year;
-use crate::bind::records::Record;
+use crate::bind::records::{Record, message_attribute};
 use crate::bind::scope::{Clause, Scope, Visible};
 use crate::bind::{Binder, Relation, aggregates, column, project, template};
 use crate::parse::change::set_targets;
-use crate::statement::pipeline::{FieldMapping, FieldTarget};
+use crate::statement::pipeline::{FieldMapping, FieldTarget, StreamClauses};
 use crate::variables::{has_system_references, session_functions};
 use crate::{Catalog, PipelineDefinition, SessionNames, SqlError, TableColumn, TableInfo, Variable, token, walk};
 
@@ -55,6 +57,17 @@ pub struct BoundPipeline {
     pub now: i64,
 }
 
+/// What [`bind_stream`] adds to a [`BoundPipeline`].
+#[derive(Clone, Debug, Default)]
+pub struct BoundStream {
+    /// The slots after [`BoundPipeline::fields`].
+    pub key_fields: Vec<PipelineField>,
+    /// The slots after those.
+    pub attributes: Vec<MessageAttribute>,
+    /// The slot of the DELETE WHEN condition.
+    pub delete_when: Option<usize>,
+}
+
 /// Binds a pipeline to its target table, whose `generated` columns cannot be loaded.
 ///
 /// # Errors
@@ -65,6 +78,23 @@ pub fn bind_pipeline(
     generated: &[usize],
     catalog: &dyn Catalog,
 ) -> Result<BoundPipeline, SqlError> {
+    let (bound, stream) = bind_stream(definition, table, generated, catalog)?;
+    if definition.stream != StreamClauses::default() || !stream.attributes.is_empty() {
+        return Err(SqlError::unsupported("ROOT or a change stream in bind_pipeline"));
+    }
+    Ok(bound)
+}
+
+/// As [`bind_pipeline`], with [`StreamClauses`] and message attributes.
+///
+/// # Errors
+/// The same.
+pub fn bind_stream(
+    definition: &PipelineDefinition,
+    table: &TableInfo,
+    generated: &[usize],
+    catalog: &dyn Catalog,
+) -> Result<(BoundPipeline, BoundStream), SqlError> {
     let columns = vec![None; table.columns.len()];
     let now = catalog.timestamp().unwrap_or_else(|| chrono::Utc::now().timestamp_micros());
     let functions = session_functions().filter_map(|(_, own)| catalog.variable(&own).ok().map(|value| (own, value))).collect();
@@ -88,15 +118,25 @@ pub fn bind_pipeline(
             now,
             ..BoundPipeline::default()
         },
+        stream: BoundStream::default(),
     };
-    binder.fields()?;
+    let value_fields = binder.fields()?;
+    let delete_when = definition.stream.delete_when.as_deref();
+    binder.clause("SET", definition.assignments.as_deref(), |binder, tokens| {
+        template::assignments_of_tokens(tokens)?.iter().try_for_each(|assignment| binder.find_attributes(&assignment.value))
+    })?;
+    for (name, text) in [("WHERE", definition.condition.as_deref()), ("DELETE WHEN", delete_when)] {
+        binder.clause(name, text, |binder, tokens| binder.find_attributes(&template::expr_of_tokens(tokens)?))?;
+    }
     binder.clause("SET", definition.assignments.as_deref(), PipelineBinder::set)?;
     binder.clause("WHERE", definition.condition.as_deref(), PipelineBinder::filter)?;
+    binder.clause("DELETE WHEN", delete_when, PipelineBinder::delete_when)?;
     binder.clause("ON DUPLICATE KEY UPDATE", definition.update.as_deref(), PipelineBinder::update)?;
     if definition.update.is_some() {
         catalog.may_read(&table.name)?;
     }
-    Ok(binder.bound)
+    binder.stream.key_fields = binder.bound.fields.split_off(value_fields);
+    Ok((binder.bound, binder.stream))
 }
 
 struct PipelineBinder<'a> {
@@ -106,10 +146,12 @@ struct PipelineBinder<'a> {
     alias: Ident,
     catalog: BatchCatalog,
     bound: BoundPipeline,
+    stream: BoundStream,
 }
 
 impl PipelineBinder<'_> {
-    fn fields(&mut self) -> Result<(), SqlError> {
+    /// Adds the fields of the value, whose number it returns, and those of the key.
+    fn fields(&mut self) -> Result<usize, SqlError> {
         let mut mappings = self.definition.fields.clone();
         if self.bound.implicit {
             let loaded = self.table.columns.iter().enumerate().filter(|(at, _)| !self.generated.contains(at));
@@ -119,12 +161,15 @@ impl PipelineBinder<'_> {
                 default: None,
             }));
         }
+        let value_fields = mappings.len();
+        mappings.extend_from_slice(&self.definition.stream.key_fields);
         for (slot, FieldMapping { target, path, default }) in mappings.into_iter().enumerate() {
             let (name, column, own_path) = match target {
                 FieldTarget::Column(name) => {
                     let at = self.loadable_column(&Ident::with_quote('`', name))?;
                     let name = &self.table.columns[at].name;
-                    if self.bound.columns[at].replace(slot).is_some() {
+                    if self.bound.columns[at].replace(slot).is_some_and(|earlier| !self.bound.implicit || earlier >= value_fields)
+                    {
                         return Err(SqlError::new(format!("column '{name}' is specified more than once in the field list")));
                     }
                     (name.clone(), Some(at as u32), vec![name.clone()])
@@ -134,7 +179,21 @@ impl PipelineBinder<'_> {
             };
             self.bound.fields.push(PipelineField { name, column, path: path.unwrap_or(own_path), default });
         }
+        Ok(value_fields)
+    }
+
+    /// Gives slots to the attributes that an expression reads. They precede all computed values.
+    fn find_attributes(&mut self, written: &Ast) -> Result<(), SqlError> {
+        broken(walk::visit(written, &mut Attributes(&mut self.stream.attributes)))?;
+        if !self.stream.attributes.is_empty() && self.definition.source != SourceKind::Kafka {
+            return Err(SqlError::new("the pipeline_message functions require a KAFKA source"));
+        }
         Ok(())
+    }
+
+    /// The number of slots that the source fills for each record.
+    fn inputs(&self) -> usize {
+        self.bound.fields.len() + self.stream.attributes.len()
     }
 
     fn loadable_column(&self, name: &Ident) -> Result<usize, SqlError> {
@@ -177,6 +236,11 @@ impl PipelineBinder<'_> {
 
     fn filter(&mut self, tokens: &[TokenWithSpan]) -> Result<(), SqlError> {
         self.bound.filter = Some(self.value(&template::expr_of_tokens(tokens)?, None)?);
+        Ok(())
+    }
+
+    fn delete_when(&mut self, tokens: &[TokenWithSpan]) -> Result<(), SqlError> {
+        self.stream.delete_when = Some(self.value(&template::expr_of_tokens(tokens)?, None)?);
         Ok(())
     }
 
@@ -228,7 +292,7 @@ impl PipelineBinder<'_> {
         let output = binder.plans().field_of("value", &value);
         let plan = project(Plan::new(Node::Scan(records.scan(scanned))), vec![(output.clone(), value)]);
         let (query, cacheable) = binder.finish(Relation { plan, columns: vec![output] })?;
-        let slot = self.bound.fields.len() + 2 + self.bound.values.len();
+        let slot = self.inputs() + 2 + self.bound.values.len();
         self.bound.cacheable &= cacheable;
         self.bound.values.push((target, query));
         Ok(slot)
@@ -261,9 +325,11 @@ impl PipelineBinder<'_> {
         };
         let variables = fields.iter().enumerate().filter(|(_, field)| field.column.is_none());
         let variables = variables.map(|(at, field)| (field.name.clone(), slot(at, &field.name, DataType::Utf8))).collect();
-        let source_file = slot(fields.len(), "source_file", DataType::Utf8);
-        let batch_id = slot(fields.len() + 1, "batch_id", DataType::Int64);
-        binder.columns.record = Some(Box::new(Record { variables, source_file, batch_id, target }));
+        let attributes = (fields.len()..).zip(&self.stream.attributes);
+        let attributes = attributes.map(|(at, own)| (own.clone(), slot(at, "attribute", own.data_type()))).collect();
+        let source_file = slot(self.inputs(), "source_file", DataType::Utf8);
+        let batch_id = slot(self.inputs() + 1, "batch_id", DataType::Int64);
+        binder.columns.record = Some(Box::new(Record { variables, attributes, source_file, batch_id, target }));
         binder.settings.changes = true;
         let ty = |own: &TableColumn| if own.array && own.ty == DataType::Json { DataType::JsonArray } else { own.ty };
         let columns: Vec<Field> = self.table.columns.iter().map(|own| binder.columns.field(&own.name, ty(own), true)).collect();
@@ -303,6 +369,24 @@ impl Visitor for OneRecord {
 
     fn pre_visit_query(&mut self, _query: &Select) -> ControlFlow<SqlError> {
         ControlFlow::Break(SqlError::unsupported("a subquery in a pipeline"))
+    }
+}
+
+/// Collects the distinct attributes that expressions read.
+struct Attributes<'a>(&'a mut Vec<MessageAttribute>);
+
+impl Visitor for Attributes<'_> {
+    type Break = SqlError;
+
+    fn pre_visit_expr(&mut self, expr: &Ast) -> ControlFlow<SqlError> {
+        if let Ast::Function(call) = expr
+            && let Some(name) = call.name.0.last().and_then(|part| part.as_ident())
+            && let Some(Ok(attribute)) = message_attribute(&name.value.to_lowercase(), call)
+            && !self.0.contains(&attribute)
+        {
+            self.0.push(attribute);
+        }
+        ControlFlow::Continue(())
     }
 }
 

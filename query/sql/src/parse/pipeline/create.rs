@@ -2,10 +2,10 @@
 
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
-use stoa_plan::pipeline::{RecordFormat, SourceKind};
+use stoa_plan::pipeline::SourceKind;
 
 use super::format::FormatClauses;
-use super::{fields, name_with, repeated, set_once, settings, take_phrase};
+use super::{fields, name_with, repeated, set_once, settings, stream, take_phrase};
 use crate::dialect::StoredSql;
 use crate::parse::cursor::Cursor;
 use crate::parse::delimited::string;
@@ -37,6 +37,7 @@ pub(super) fn create(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<Pipel
             || format.take(cursor)?
             || error_clause(cursor, &mut definition)?
             || row_clause(cursor, &mut definition, lines)?
+            || stream::clause(cursor, &mut definition, lines)?
             || optimization_clause(cursor)?;
         if !is_known {
             return Err(cursor.error("expected a clause of CREATE PIPELINE"));
@@ -47,14 +48,13 @@ pub(super) fn create(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<Pipel
     }
     settings.iter().try_for_each(|setting| definition.alter(setting))?;
     definition.format = format.finish(lines.dialect)?;
-    if matches!(definition.format, RecordFormat::Csv(_)) && definition.fields.iter().any(|field| field.path.is_some()) {
-        return Err(SqlError::new("a field mapping with <- requires FORMAT JSON, AVRO or PARQUET"));
-    }
+    fields::check_format(&definition.fields, &definition.format)?;
     // As in INSERT, the update takes precedence over IGNORE.
     if definition.update.is_some() && std::mem::replace(&mut definition.on_duplicate, OnDuplicate::Update) == OnDuplicate::Replace
     {
         return Err(SqlError::new("REPLACE cannot be combined with ON DUPLICATE KEY UPDATE"));
     }
+    stream::finish(&mut definition)?;
     Ok(PipelineStatement::Create { name, or_replace, if_not_exists, definition: Box::new(definition) })
 }
 
@@ -130,7 +130,7 @@ fn row_clause(cursor: &mut Cursor<'_>, definition: &mut PipelineDefinition, line
 }
 
 /// Moves past the tokens that `parse` accepts, and returns their text.
-fn checked_text<T>(
+pub(super) fn checked_text<T>(
     cursor: &mut Cursor<'_>,
     lines: &Lines<'_>,
     parse: impl FnOnce(&mut Parser<'static>) -> Result<T, ParserError>,

@@ -2,6 +2,7 @@
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 use stoa_plan::names;
+use stoa_plan::pipeline::RecordFormat;
 
 use crate::SqlError;
 use crate::parse::cursor::Cursor;
@@ -53,6 +54,14 @@ pub(super) fn list(cursor: &mut Cursor<'_>, table: &str) -> Result<Vec<FieldMapp
     }
 }
 
+/// CSV fields have no paths.
+pub(super) fn check_format(fields: &[FieldMapping], format: &RecordFormat) -> Result<(), SqlError> {
+    if matches!(format, RecordFormat::Csv(_)) && fields.iter().any(|field| field.path.is_some()) {
+        return Err(SqlError::new("a field mapping with <- requires FORMAT JSON, AVRO or PARQUET"));
+    }
+    Ok(())
+}
+
 fn target(cursor: &mut Cursor<'_>, table: &str) -> Result<FieldTarget, SqlError> {
     if let Some((name, length)) = cursor.peek().and_then(|first| crate::token::user_name(first, || cursor.peek_at(1))) {
         for _ in 0..length {
@@ -74,7 +83,7 @@ fn target(cursor: &mut Cursor<'_>, table: &str) -> Result<FieldTarget, SqlError>
 }
 
 /// `%` or `[%::]a::b`. Member names keep their case.
-fn path(cursor: &mut Cursor<'_>) -> Result<Vec<String>, SqlError> {
+pub(super) fn path(cursor: &mut Cursor<'_>) -> Result<Vec<String>, SqlError> {
     let mut names = vec![];
     let mut continues = !cursor.take_token(&Token::Mod) || cursor.take_token(&Token::DoubleColon);
     while continues {

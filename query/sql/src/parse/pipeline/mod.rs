@@ -4,6 +4,7 @@ mod create;
 mod fields;
 mod format;
 mod settings;
+mod stream;
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 

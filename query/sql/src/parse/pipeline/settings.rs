@@ -19,7 +19,6 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ("RELOAD TRANSFORM", ""),
     ("MAX_RETRIES_PER_BATCH_PARTITION", ": network errors are always retried"),
     ("RETRY_OPTIONS", ": network errors are always retried"),
-    ("KAFKA KEY", ""),
     ("MAX_ERRORS", ""),
     ("ERRORS HANDLE", ""),
     ("COMPRESSION", ""),

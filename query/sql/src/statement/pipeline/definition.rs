@@ -57,6 +57,31 @@ pub struct PipelineDefinition {
     pub(crate) condition: Option<String>,
     /// The text after ON DUPLICATE KEY UPDATE.
     pub(crate) update: Option<String>,
+    pub(crate) stream: StreamClauses,
+}
+
+/// The clauses for wrapped records and change streams.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct StreamClauses {
+    /// `ROOT`.
+    pub root: Vec<String>,
+    /// `ENVELOPE DEBEZIUM`.
+    pub is_debezium: bool,
+    /// The format of `KAFKA KEY`.
+    pub key_format: Option<RecordFormat>,
+    pub(crate) key_fields: Vec<FieldMapping>,
+    /// The text after DELETE WHEN.
+    pub(crate) delete_when: Option<String>,
+    /// `ON TOMBSTONE`.
+    pub tombstones_delete: Option<bool>,
+}
+
+impl StreamClauses {
+    /// Whether a record may delete a row.
+    #[must_use]
+    pub fn deletes(&self) -> bool {
+        self.is_debezium || self.delete_when.is_some() || self.tombstones_delete == Some(true)
+    }
 }
 
 /// The classes of errors that `SKIP ... ERRORS` names.
@@ -101,6 +126,13 @@ impl PipelineDefinition {
         &mut self.zone
     }
 
+    /// Its clauses for wrapped records and change streams.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn stream(&self) -> &StreamClauses {
+        &self.stream
+    }
+
     /// Replaces the field list with these columns, which CSV fields match by position.
     pub fn set_columns(&mut self, columns: &[String]) {
         let field = |name: &String| FieldMapping { target: FieldTarget::Column(name.clone()), path: None, default: None };
@@ -131,6 +163,7 @@ impl PipelineDefinition {
             assignments: None,
             condition: None,
             update: None,
+            stream: StreamClauses::default(),
         }
     }
 

@@ -47,25 +47,45 @@ impl Printer<'_> {
         lines.extend(has_credentials.then(|| format!("CREDENTIALS '{REDACTED}'")));
         self.settings(&mut lines);
         lines.push(format!("INTO TABLE {}", backquote_identifier(names::parted(&definition.table).1)));
-        lines.push(format!("FORMAT {}", definition.format.name()));
-        match &definition.format {
-            RecordFormat::Csv(options) => csv_clauses(options, &mut lines),
+        self.format(&definition.format, &mut lines);
+        let stream = &definition.stream;
+        lines.extend((!stream.root.is_empty()).then(|| format!("ROOT {}", path(&stream.root))));
+        lines.extend(stream.is_debezium.then(|| "ENVELOPE DEBEZIUM".to_owned()));
+        lines.extend(definition.has_field_list().then(|| self.fields(&definition.fields)));
+        if let Some(format) = &stream.key_format {
+            let mut clauses = vec![];
+            self.format(format, &mut clauses);
+            lines.push(format!("KAFKA KEY {} {}", clauses.join(" "), self.fields(&stream.key_fields)));
+        }
+        lines.extend(
+            stream.tombstones_delete.map(|deletes| format!("ON TOMBSTONE {}", if deletes { "DELETE" } else { "IGNORE" })),
+        );
+        for (clause, text) in [
+            ("SET", &definition.assignments),
+            ("WHERE", &definition.condition),
+            ("DELETE WHEN", &stream.delete_when),
+            ("ON DUPLICATE KEY UPDATE", &definition.update),
+        ] {
+            let Some(text) = text else { continue };
+            lines.push(format!("{clause} {}", if self.escapes { in_backquotes(text, true) } else { text.clone() }));
+        }
+        lines.join("\n")
+    }
+
+    fn format(&self, format: &RecordFormat, lines: &mut Vec<String>) {
+        lines.push(format!("FORMAT {}", format.name()));
+        match format {
+            RecordFormat::Csv(options) => csv_clauses(options, lines),
             RecordFormat::Avro { registry, schema } => {
                 lines.extend(registry.iter().map(|url| format!("SCHEMA REGISTRY {}", self.string(url))));
                 lines.extend(schema.iter().map(|schema| format!("SCHEMA {}", self.string(schema))));
             }
             RecordFormat::Json | RecordFormat::Parquet => {}
         }
-        if definition.has_field_list() {
-            lines.push(format!("({})", definition.fields.iter().map(|field| self.field(field)).collect::<Vec<_>>().join(", ")));
-        }
-        for (clause, text) in
-            [("SET", &definition.assignments), ("WHERE", &definition.condition), ("ON DUPLICATE KEY UPDATE", &definition.update)]
-        {
-            let Some(text) = text else { continue };
-            lines.push(format!("{clause} {}", if self.escapes { in_backquotes(text, true) } else { text.clone() }));
-        }
-        lines.join("\n")
+    }
+
+    fn fields(&self, fields: &[FieldMapping]) -> String {
+        format!("({})", fields.iter().map(|field| self.field(field)).collect::<Vec<_>>().join(", "))
     }
 
     fn settings(&self, lines: &mut Vec<String>) {
@@ -96,7 +116,7 @@ impl Printer<'_> {
         let path = match field.path.as_deref() {
             None => return target,
             Some([]) => "%".to_owned(),
-            Some(names) => names.iter().map(|name| backquote_identifier(name)).collect::<Vec<_>>().join("::"),
+            Some(names) => path(names),
         };
         match &field.default {
             None => format!("{target} <- {path}"),
@@ -109,6 +129,10 @@ impl Printer<'_> {
         let quoted = format!("'{}'", value.replace('\'', "''"));
         if self.escapes { quoted.replace('\\', "\\\\") } else { quoted }
     }
+}
+
+fn path(names: &[String]) -> String {
+    names.iter().map(|name| backquote_identifier(name)).collect::<Vec<_>>().join("::")
 }
 
 fn csv_clauses(options: &FileOptions, lines: &mut Vec<String>) {
