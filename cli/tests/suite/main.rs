@@ -90,6 +90,7 @@ mod paged_reads;
 mod parquet_files;
 mod parquet_pruning;
 mod parquet_pushdown;
+mod pipeline_changes;
 mod pipeline_columns;
 mod pipeline_files;
 mod pipes;

@@ -21,7 +21,7 @@ const SYNC_BYTES: usize = 16;
 const MAX_EMPTY_RECORDS: usize = 1 << 16;
 /// A block grows by this size, after it was reserved.
 const STEP_BYTES: usize = 256 << 10;
-/// Enough for the dictionary of xz's highest preset. Only the part that a block fills becomes resident.
+/// Enough for the dictionary of xz's highest preset.
 const XZ_KIB: u32 = 65 << 10;
 
 #[derive(Default)]

@@ -50,7 +50,7 @@ impl Writer<'_> {
             }
             Kind::Recursive(definition) => {
                 let defined = definition.get().and_then(Weak::upgrade);
-                self.value(&*defined.ok_or(Malformed::Invalid("a recursive type is used outside its definition"))?, depth)
+                self.value(&*defined.ok_or(Malformed::Invalid("a recursive type is defined twice"))?, depth)
             }
             Kind::Read(_, inner) => self.value(inner, depth),
             _ => self.scalar(schema),

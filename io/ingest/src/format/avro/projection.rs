@@ -27,7 +27,7 @@ impl Projection<'_> {
             return read_as(Form::Json, schema);
         }
         let targets = self.fields.targets.iter().filter(|target| !target.is_discarded());
-        project(schema, &Vec::from_iter(targets.map(|target| (&target.path[..], target))))
+        Ok(project(schema, &Vec::from_iter(targets.map(|target| (&target.path[..], target))))?.owning([schema.clone()]))
     }
 
     /// The largest block or record, before and after decoding.

@@ -28,6 +28,7 @@ const MAX_NAME_BYTES: usize = 1024;
 pub(super) type Parsed = Result<Arc<Type>, String>;
 pub(super) type Members = Vec<(String, Arc<Type>)>;
 
+#[derive(Clone)]
 pub(super) enum Kind {
     Null,
     Boolean,
@@ -78,6 +79,7 @@ pub(super) enum Meaning {
     VariableDecimal,
 }
 
+#[derive(Clone)]
 pub(super) struct Type {
     pub kind: Kind,
     /// Its name as a branch of a union.
@@ -88,6 +90,8 @@ pub(super) struct Type {
     /// The number of types in it, including itself.
     pub width: usize,
     depth: usize,
+    /// A whole schema keeps the targets of its recursive references alive.
+    definitions: Vec<Arc<Type>>,
 }
 
 impl Type {
@@ -96,7 +100,14 @@ impl Type {
         let mut names = Names::default();
         let mut parse = |text: &str| names.parse(&serde_json::from_str::<Value>(text).map_err(|error| error.to_string())?, "");
         let parsed = references.iter().try_for_each(|text| parse(text).map(drop)).and_then(|()| parse(text));
-        parsed.map_err(|reason| format!("invalid Avro schema: {reason}"))
+        Ok(parsed.map_err(|reason| format!("invalid Avro schema: {reason}"))?.owning(names.0.into_values()))
+    }
+
+    /// A copy that keeps further definitions alive.
+    pub fn owning(&self, definitions: impl IntoIterator<Item = Arc<Type>>) -> Arc<Type> {
+        let mut copy = self.clone();
+        copy.definitions.extend(definitions);
+        Arc::new(copy)
     }
 
     /// `schema` has its annotations.
@@ -113,7 +124,7 @@ impl Type {
             return Err(format!("it has more than {MAX_TYPES} types or {MAX_DEPTH} levels"));
         }
         let (logical, meaning) = (identifier(&schema["logicalType"]).ok().map(str::to_owned), meaning(&kind, name, schema));
-        Ok(Arc::new(Type { kind, name: name.to_owned(), logical, meaning, width, depth }))
+        Ok(Arc::new(Type { kind, name: name.to_owned(), logical, meaning, width, depth, definitions: vec![] }))
     }
 
     pub fn is_null(&self) -> bool {

@@ -1,0 +1,97 @@
+//! Pipelines that delete rows. The oracle is the same changes as one statement each.
+
+use rand::rngs::StdRng;
+use rand::{Rng, SeedableRng};
+
+use crate::place::Place;
+
+const CREATE: &str = "CREATE PIPELINE p AS LOAD DATA FS 'in/*' INTO TABLE t";
+
+fn load(place: &Place) -> String {
+    place.csv("START PIPELINE p FOREGROUND");
+    place.csv("SELECT * FROM t ORDER BY 1")
+}
+
+#[test]
+fn deletions_keep_their_order_among_upserts() {
+    let mut random = StdRng::seed_from_u64(1);
+    for (clause, verb) in
+        [("REPLACE", "REPLACE"), ("IGNORE", "INSERT IGNORE"), ("ON DUPLICATE KEY UPDATE n = n + VALUES(n)", "INSERT")]
+    {
+        let (place, update) = (Place::new(), if verb == "INSERT" { clause } else { "" });
+        place.file("in/empty", "");
+        place.csv(&format!(
+            "CREATE TABLE t (id INT PRIMARY KEY, u INT NOT NULL UNIQUE, n INT NOT NULL CHECK (n > 0)); CREATE TABLE model LIKE t;
+            {CREATE} FORMAT JSON (id, u, n, @gone <- gone DEFAULT FALSE) DELETE WHEN @gone {clause}"
+        ));
+        for (batch, count) in [80, 2, 40].into_iter().enumerate() {
+            let change = |n| match (random.random_range(0..12), random.random_range(0..30)) {
+                (id, 20..) => {
+                    (format!(r#"{{"id": {id}, "gone": true, "n": "bad"}}"#), format!("DELETE FROM model WHERE id = {id};"))
+                }
+                (id, u) => (
+                    format!(r#"{{"id": {id}, "u": {u}, "n": {n}}}"#),
+                    format!("{verb} INTO model VALUES ({id}, {u}, {n}) {update};"),
+                ),
+            };
+            let (records, statements): (String, String) = (1..=count).map(change).unzip();
+            place.file(&format!("in/{batch}"), &format!("{records}\n"));
+            place.csv(&format!("BEGIN; {statements} COMMIT"));
+            assert_eq!(load(&place), place.csv("SELECT * FROM model ORDER BY 1"), "{clause}");
+        }
+    }
+}
+
+#[test]
+fn only_a_deleting_record_may_lack_fields() {
+    let place = Place::new();
+    let records =
+        [r#""id": 1, "n": 1, "s": "a""#, r#""id": 2, "n": 1"#, r#""id": null, "n": 0"#, r#""n": 0"#, r#""id": 3, "n": 0"#];
+    place.file("in/a", &records.map(|members| format!("{{{members}}}\n")).concat());
+    place.csv(&format!(
+        "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, n INT, s TEXT); INSERT INTO t VALUES (3, 3, 'c');
+        {CREATE} REPLACE SKIP ALL ERRORS FORMAT JSON (id, n, s) DELETE WHEN n = 0"
+    ));
+    assert_eq!(place.csv("TEST PIPELINE p"), "id,n,s\n1,1,a\n");
+    assert_eq!(load(&place), "id,n,s\n1,1,a\n");
+    let errors = "SELECT load_data_line_number AS n, column_name AS c FROM information_schema.pipelines_errors ORDER BY 1";
+    assert_eq!(place.csv(errors), "n,c\n2,s\n3,id\n4,id\n");
+}
+
+#[test]
+fn debezium_events_are_converted_by_their_schema() {
+    let place = Place::new();
+    let schema = r#"{"type": "struct", "fields": [{"field": "after", "type": "struct", "fields": [
+        {"field": "d", "type": "int32", "name": "io.debezium.time.Date"},
+        {"field": "n", "type": "bytes", "name": "org.apache.kafka.connect.data.Decimal", "parameters": {"scale": "2"}}]}]}"#;
+    let events = [
+        r#"{"op": "r", "after": {"id": 1}} {"op": "c", "after": {"id": 2}} {"op": "d", "before": {"id": 2, "d": 0}} null"#,
+        &format!(
+            r#"{{"schema": {schema}, "payload": {{"op": "u", "before": {{"id": 1}}, "after": {{"id": 3, "d": -1, "n": "+w=="}}}}}}"#
+        ),
+        r#"{"op": "c", "after": {"id": 4, "d": 20240101}} {"op": "c", "after": {"id": 5, "n": "1234"}} {"op": "t"} {"id": 6} "{" 7"#,
+    ];
+    place.file("in/a", &(events.join("\n") + "\n"));
+    place.csv(&format!(
+        "CREATE TABLE t (id INT PRIMARY KEY, d DATE, n DECIMAL(9, 2)); {CREATE} SKIP ALL ERRORS FORMAT JSON ENVELOPE DEBEZIUM"
+    ));
+    assert_eq!(load(&place), "id,d,n\n3,1969-12-31,-0.05\n");
+    assert_eq!(place.csv("SELECT rows_rejected AS n FROM information_schema.pipelines"), "n\n6\n");
+}
+
+#[test]
+fn deletions_that_cannot_work_are_refused() {
+    for (key, clauses, reason) in [
+        ("UNIQUE", "REPLACE DELETE WHEN n = 0", "no primary key"),
+        ("PRIMARY KEY", "DELETE WHEN n = 0", "requires REPLACE"),
+        ("AUTO_INCREMENT PRIMARY KEY", "REPLACE (n) DELETE WHEN n = 0", "must load the primary key"),
+        ("PRIMARY KEY", "FORMAT JSON ENVELOPE DEBEZIUM WHERE n > 0", "use DELETE WHEN"),
+        ("PRIMARY KEY", "REPLACE ON TOMBSTONE DELETE", "KAFKA source"),
+        ("PRIMARY KEY", "SET n = pipeline_message_offset()", "KAFKA source"),
+    ] {
+        let place = Place::new();
+        place.file("in/a", "");
+        let output = place.run(&format!("CREATE TABLE t (id INT {key}, n INT); {CREATE} {clauses}"));
+        assert!(String::from_utf8_lossy(&output.stderr).contains(reason), "{output:?}");
+    }
+}
