@@ -24,33 +24,12 @@ ARTIFACTS = [
 
 class PostgreSql:
     def __init__(self):
-        self.programs = (
-            Path(
-                shutil.which("initdb")
-                or max(glob.glob("/usr/lib/postgresql/*/bin/initdb"))
-            )
-            .resolve()
-            .parent
-        )
+        self.programs = Path(shutil.which("initdb") or max(glob.glob("/usr/lib/postgresql/*/bin/initdb"))).resolve().parent
         self.port = free_port()
 
     def sql(self, text):
-        command = [
-            self.programs / "psql",
-            "-XAtq",
-            "-vON_ERROR_STOP=1",
-            f"-h{HOST}",
-            f"-p{self.port}",
-            "-Upostgres",
-        ]
-        return subprocess.run(
-            command,
-            input=text,
-            stdout=subprocess.PIPE,
-            text=True,
-            check=True,
-            timeout=120,
-        ).stdout
+        command = [self.programs / "psql", "-XAtq", "-vON_ERROR_STOP=1", f"-h{HOST}", f"-p{self.port}", "-Upostgres"]
+        return subprocess.run(command, input=text, stdout=subprocess.PIPE, text=True, check=True, timeout=120).stdout
 
 
 @contextmanager
@@ -62,23 +41,10 @@ def postgresql():
             shutil.chown(data, user)
 
         def run(program, *arguments):
-            subprocess.run(
-                [server.programs / program, "-D", data, *arguments],
-                cwd=data,
-                user=user,
-                check=True,
-                timeout=300,
-            )
+            subprocess.run([server.programs / program, "-D", data, *arguments], cwd=data, user=user, check=True, timeout=300)
 
         run("initdb", "--no-sync", "--no-locale", "-EUTF8", "-Upostgres", "-Atrust")
-        run(
-            "pg_ctl",
-            "start",
-            "-l",
-            "log",
-            "-o",
-            f"-F -h {HOST} -p {server.port} -k {data} -c wal_level=logical -c timezone=UTC",
-        )
+        run("pg_ctl", "start", "-l", "log", "-o", f"-F -h {HOST} -p {server.port} -k {data} -c wal_level=logical -c timezone=UTC")
         try:
             yield server
         finally:
@@ -87,12 +53,7 @@ def postgresql():
 
 def capture(directory, server, statements):
     """The messages of each table for a snapshot and these statements. A key or value is None, or the encodings of Capture.java."""
-    command = [
-        *JAVA,
-        "-cp",
-        class_path(*ARTIFACTS),
-        Path(__file__).with_name("Capture.java"),
-    ]
+    command = [*JAVA, "-cp", class_path(*ARTIFACTS), Path(__file__).with_name("Capture.java")]
     engine = Process(command, directory, {}, "events were written")
     settings = {
         "name": "test",
@@ -106,29 +67,17 @@ def capture(directory, server, statements):
         "plugin.name": "pgoutput",
         "skipped.operations": "none",
     }
-    (directory / "debezium.properties").write_text(
-        "".join(f"{key}={value}\n" for key, value in settings.items())
-    )
+    (directory / "debezium.properties").write_text("".join(f"{key}={value}\n" for key, value in settings.items()))
     try:
         engine.start()
-        server.sql(
-            f"{statements}; CREATE TABLE finished (id int); INSERT INTO finished VALUES (1)"
-        )
-        eventually(
-            lambda: b"test.public.finished" in (directory / "events").read_bytes(),
-            timeout=180,
-        )
+        server.sql(f"{statements}; CREATE TABLE finished (id int); INSERT INTO finished VALUES (1)")
+        eventually(lambda: b"test.public.finished" in (directory / "events").read_bytes(), timeout=180)
     finally:
         engine.kill()
     tables = defaultdict(list)
     for line in (directory / "events").read_text().splitlines()[:-1]:
         topic, *parts = line.split()
-        tables[topic.rpartition(".")[2]].append(
-            [
-                None if part == "-" else list(map(bytes.fromhex, part.split(",")))
-                for part in parts
-            ]
-        )
+        tables[topic.rpartition(".")[2]].append([None if part == "-" else list(map(bytes.fromhex, part.split(","))) for part in parts])
     return tables
 
 
