@@ -3,6 +3,7 @@
 import pymysql
 import pytest
 from feeds import Feed
+from harness import eventually
 from seaweed import BUCKET, SECRET, location
 
 
@@ -74,3 +75,15 @@ def test_other_users_cannot_see_or_redirect_credentials(start, s3, proxy, prefix
     denied(bob, f"""ALTER PIPELINE p SET CONFIG '{{"endpoint_url": "{proxy.endpoint}"}}'""", "CREDENTIALS")
     assert not proxy.requests
     assert SECRET not in str(bob("SHOW CREATE PIPELINE p") + bob("SELECT * FROM information_schema.pipelines")) + stoa.logs()
+
+
+def test_metrics_and_skip_file_need_privileges(start):
+    stoa = start("cluster")
+    Feed(stoa)
+    stoa.sql("CREATE TABLE other (id INT)")
+    stoa.sql = add_user(stoa, "root")
+    guest, reader = add_user(stoa, "guest", "SELECT ON stoa.other"), add_user(stoa, "reader", "SELECT ON stoa.t")
+    labels = "SELECT DISTINCT labels FROM information_schema.metrics WHERE metric = 'stoa_pipeline_running'"
+    eventually(lambda: reader(labels), [('database="stoa",pipeline="p"',)])
+    assert guest(labels) == []
+    denied(reader, "ALTER PIPELINE p SKIP FILE 'a'", "ALTER")

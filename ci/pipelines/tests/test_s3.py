@@ -150,3 +150,83 @@ def test_errors_name_the_setting_but_no_credentials(start, s3, proxy, prefix):
     assert "InvalidAccessKeyId" in status(stoa, "last_error")
     shown += [stoa.logs(), stoa.sql("SHOW CREATE PIPELINE p"), stoa.sql("SELECT * FROM information_schema.pipelines")]
     assert SECRET not in str(shown) and KEY not in str(shown)
+
+
+def refusal(code, status=403):
+    return status, {}, f"<Error><Code>{code}</Code></Error>".encode()
+
+
+def test_a_source_that_has_worked_is_retried_with_renewed_credentials(start, shape, s3, proxy, prefix, tmp_path):
+    def issue(key):
+        (tmp_path / "credentials").write_text(f"[default]\naws_access_key_id={key}\naws_secret_access_key={SECRET}\n")
+
+    issue(KEY)
+    env = {"AWS_ENDPOINT_URL": proxy.endpoint, "AWS_REGION": "us-east-1", "AWS_SHARED_CREDENTIALS_FILE": str(tmp_path / "credentials")}
+    stoa = start(shape, [f"s3://{BUCKET}"], env | {"AWS_ALLOW_HTTP": "true"})
+    s3.put(f"{prefix}/0", lines([0]))
+    assert load(stoa, f"S3 '{prefix}/'") == [0]
+    stoa.sql("START PIPELINE p")
+    for number, code in enumerate(["Throttling", "ExpiredToken"], 1):
+        proxy.respond = lambda _, code=code: refusal(code, 400)
+        issue("expired")
+        eventually(lambda: status(stoa, "retries") > 6)
+        s3.put(f"{prefix}/{number}", lines([number]))
+        issue(KEY)
+        proxy.respond = Handler.forward
+        eventually(lambda: (len(ids(stoa)), status(stoa, "state"), status(stoa, "retries")), (number + 1, "Running", 0), timeout=30)
+
+
+def test_unreadable_objects_wait_while_the_others_load(start, shape, s3, proxy, prefix):
+    stoa, archived = start(shape, [f"s3://{BUCKET}", proxy.endpoint]), {"/1", "/2"}
+    proxy.respond = lambda request: refusal("InvalidObjectState") if request.path[-2:] in archived else request.forward()
+    for number in range(4):
+        s3.put(f"{prefix}/{number}", lines([number]))
+    create(stoa, location(f"{prefix}/", proxy.endpoint))
+    stoa.sql("START PIPELINE p")
+    eventually(lambda: (ids(stoa), status(stoa, "lag"), "InvalidObjectState" in str(status(stoa, "last_error"))), ([0, 3], 2, True))
+    stoa.sql(f"ALTER PIPELINE p SKIP FILE '{prefix.partition('/')[2]}/1'")
+    archived.clear()
+    eventually(lambda: (ids(stoa), status(stoa, "lag"), status(stoa, "last_error")), ([0, 2, 3], 0, None))
+    assert stoa.value("SELECT count(*) FROM information_schema.pipelines_errors") == 2
+
+
+def test_moved_extended_and_equal_objects(start, shape, s3, prefix):
+    stoa = start(shape, [f"s3://{BUCKET}", s3.endpoint])
+    for name, number in [("moved", 1), ("log", 2), ("day1/same", 5)]:
+        s3.put(f"{prefix}/{name}", lines([number]))
+    assert load(stoa, location(f"{prefix}/", s3.endpoint)) == [1, 2, 5]
+    stoa.sql("START PIPELINE p")
+    s3.put(f"{prefix}/done/moved", lines([1]))
+    eventually(lambda: status(stoa, "lag"), 1)
+    s3.delete(f"{prefix}/moved")
+    s3.put(f"{prefix}/day2/same", lines([5]))
+    s3.delete(f"{prefix}/day1/same")
+    for end in (4, 5):
+        s3.put(f"{prefix}/log", lines(range(2, end)))
+        eventually(lambda: (ids(stoa), status(stoa, "lag")), ([*range(1, end), 5, 5], 0))
+
+
+def test_an_ordered_listing_starts_after_the_loaded_keys(start, s3, proxy, prefix):
+    stoa = start("serve", [f"s3://{BUCKET}", proxy.endpoint])
+    for number in range(250):
+        s3.put(f"{prefix}/{number:04}", b"")
+    load(stoa, location(f"{prefix}/", proxy.endpoint, listing="ordered"))
+    stoa.sql("START PIPELINE p")
+    eventually(lambda: proxy.requests[-1].path.endswith("0149"))
+    stoa.nodes[0].kill()
+    proxy.requests.clear()
+    stoa.nodes[0].start()
+    s3.put(f"{prefix}/0250", lines([1]))
+    eventually(lambda: ids(stoa), [1])
+    assert all("start-after" in request.path for request in proxy.requests if "list-type" in request.path)
+
+
+def test_the_files_of_a_delta_table_are_refused(start, s3, prefix):
+    stoa = start("serve", [f"s3://{BUCKET}", s3.endpoint])
+    (stoa.files / "_delta_log").mkdir()
+    for name in ("_delta_log/0.json", "a.parquet"):
+        s3.put(f"{prefix}/{name}", b"{}")
+        (stoa.files / name).write_text("{}")
+    for source in (location(f"{prefix}/", s3.endpoint), f"FS '{stoa.files}'"):
+        create(stoa, source, "FORMAT PARQUET")
+        assert "Delta Lake" in stoa.error("START PIPELINE p FOREGROUND")

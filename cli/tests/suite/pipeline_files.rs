@@ -1,5 +1,7 @@
 //! File pipelines from end to end. Each call of `stoa sql` is a new process, so definitions and offsets come from disk.
 
+mod identities;
+
 use crate::place::Place;
 
 const MYSQL: &str = "/* dialect: mysql */";

@@ -1,19 +1,20 @@
 //! The FS source: a folder, a file or a glob pattern. A file's version is its modification time.
 
+use std::collections::HashMap;
 use std::fs::{self, DirEntry, File, Metadata};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
-use std::time::UNIX_EPOCH;
+use std::time::{Duration, UNIX_EPOCH};
 
 use stoa_files::Cancel;
+use stoa_files::internal::refuse_lake_files;
 
 use super::files::{OpenFile, changed, check_cancel};
-use super::pattern::{PathPattern, Positions, WILDCARDS};
-use super::{ListedFile, SourceAccess, settings};
+use super::pattern::{PathPattern, Positions, WILDCARDS, is_visible};
+use super::tracking::{FileId, Found, Writers};
+use super::{SourceAccess, settings};
 use crate::{Error, FileVersion, Result, SourceSpec};
-
-const EMPTY_FILES: &str = "process_zero_byte_files";
 
 #[derive(Debug)]
 pub(super) struct Folder {
@@ -22,20 +23,20 @@ pub(super) struct Folder {
     pattern: PathPattern,
     /// The location has no wildcard, so `root` may be a file.
     is_literal: bool,
-    /// An empty file has usually not been written yet.
-    lists_empty_files: bool,
     access: SourceAccess,
 }
 
 #[derive(Default)]
-struct Listing {
-    files: Vec<ListedFile>,
+struct Listing<'a> {
+    /// Earlier names are left out.
+    after: &'a str,
+    files: Vec<Found>,
     pending: Vec<(PathBuf, Positions)>,
 }
 
 impl Folder {
     pub fn new(spec: &SourceSpec, access: &SourceAccess) -> Result<Folder> {
-        settings::check_keys(spec, &["suffixes", EMPTY_FILES], &[])?;
+        settings::check_keys(spec, &["suffixes", settings::EMPTY_FILES], &[])?;
         let location = access.resolve_location(spec.kind, &spec.location)?;
         let (mut root, mut parts) = (PathBuf::from("/"), location.split('/').peekable());
         // Brackets are common in the names of real folders.
@@ -48,7 +49,6 @@ impl Folder {
             root: access.check_path(&root)?,
             pattern: PathPattern::new(&pattern)?,
             is_literal: pattern.is_empty(),
-            lists_empty_files: settings::flag(&spec.config, EMPTY_FILES)?,
             access: access.clone(),
         })
     }
@@ -64,13 +64,13 @@ impl Folder {
         }
     }
 
-    pub fn list(&self, cancel: &Cancel) -> Result<Vec<ListedFile>> {
-        let mut listing = Listing::default();
+    pub fn list(&self, after: &str, cancel: &Cancel) -> Result<Vec<Found>> {
+        let mut listing = Listing { after, ..Listing::default() };
         match self.probe()? {
             // A misspelled or unmounted folder must not look like an idle one.
             None => return Err(Error::Unavailable(format!("'{}' does not exist", self.root.display()))),
             Some(root) if root.is_dir() => listing.pending.push((self.root.clone(), self.pattern.start())),
-            Some(root) => self.add(self.root.clone(), &root, &mut listing)?,
+            Some(root) => listing.files.push(found(self.root.clone(), &root)?),
         }
         while let Some((folder, positions)) = listing.pending.pop() {
             for entry in existing(&folder, fs::read_dir(&folder))?.into_iter().flatten() {
@@ -79,13 +79,34 @@ impl Folder {
                 self.visit(&entry, &positions, &mut listing)?;
             }
         }
-        Ok(listing.files)
+        // As in COPY, a file of such a table can be read by name.
+        let paths = listing.files.iter().map(|found| PathBuf::from(&found.file.name)).filter(|path| *path != self.root);
+        refuse_lake_files(&Vec::from_iter(paths)).map_err(|error| Error::Invalid(error.to_string()))?;
+        Ok(without_aliases(listing.files))
+    }
+
+    /// Implements [`super::FileSource::find_beside`].
+    pub fn list_beside(&self, folder: &Path, is_wanted: &dyn Fn(&str) -> bool) -> Result<Vec<Found>> {
+        let is_own = folder.starts_with(&self.root) || self.root.parent() == Some(folder) && self.root.is_file();
+        let entries = (is_own && self.access.check_path(folder).is_ok()).then(|| fs::read_dir(folder).ok()).flatten();
+        let mut files = vec![];
+        for entry in entries.into_iter().flatten().flatten() {
+            if entry.file_name().to_str().is_some_and(|name| is_visible(name, "") && is_wanted(name))
+                && let Some(metadata) = existing(folder, entry.metadata())?.filter(Metadata::is_file)
+            {
+                files.push(found(entry.path(), &metadata)?);
+            }
+        }
+        Ok(files)
     }
 
     /// Costs one `stat` for a name that matches, and none for other files.
-    fn visit(&self, entry: &DirEntry, positions: &[usize], listing: &mut Listing) -> Result<()> {
+    fn visit(&self, entry: &DirEntry, positions: &[usize], listing: &mut Listing<'_>) -> Result<()> {
         let (path, name) = (entry.path(), entry.file_name());
-        let name = name.to_string_lossy();
+        let (name, full) = (name.to_string_lossy(), path.as_os_str().as_encoded_bytes());
+        if full < listing.after.as_bytes() && !listing.after.as_bytes().starts_with(full) {
+            return Ok(());
+        }
         let Some(kind) = existing(&path, entry.file_type())? else { return Ok(()) };
         let is_match = !kind.is_dir() && self.pattern.accepts(positions, &name);
         let inside = if kind.is_file() { vec![] } else { self.pattern.enter(positions, &name, kind.is_symlink()) };
@@ -100,33 +121,55 @@ impl Folder {
         }
         if metadata.is_dir() {
             listing.pending.push((path, inside));
-            return Ok(());
+        } else {
+            listing.files.push(found(path, &metadata)?);
         }
-        self.add(path, &metadata, listing)
-    }
-
-    fn add(&self, path: PathBuf, metadata: &Metadata, listing: &mut Listing) -> Result<()> {
-        if metadata.len() == 0 && !self.lists_empty_files {
-            return Ok(());
-        }
-        let name = path.into_os_string().into_string();
-        let name = name.map_err(|name| Error::Invalid(format!("file name {name:?} is not valid UTF-8: rename the file")))?;
-        let file = FileVersion { name, size: metadata.len(), version: version(metadata) };
-        listing.files.push(ListedFile { file, modified: metadata.modified().unwrap_or(UNIX_EPOCH) });
         Ok(())
     }
 
-    pub fn open(&self, listed: &FileVersion) -> Result<Box<dyn OpenFile>> {
+    pub fn open(&self, listed: &FileVersion, inode: Option<u64>) -> Result<Box<dyn OpenFile>> {
         let path = self.access.check_path(Path::new(&listed.name))?;
         // Opening would block if a FIFO has replaced the file.
         let file = File::options().read(true).custom_flags(libc::O_NONBLOCK).open(&path);
         let file = existing(&path, file)?.ok_or_else(|| changed(listed))?;
         // A link may have been replaced since the first check. The resolved path must be allowed and lead to the open file.
         let path = existing(&path, path.canonicalize())?.ok_or_else(|| changed(listed))?;
-        let opened = LocalFile { file, path: self.access.check_path(&path)?, listed: listed.clone() };
-        opened.verify()?;
+        let opened = LocalFile { file, path: self.access.check_path(&path)?, listed: listed.clone(), inode };
+        opened.verify(false)?;
         Ok(Box::new(opened))
     }
+}
+
+fn id(metadata: &Metadata) -> FileId {
+    FileId::new(Some(metadata.ino()), metadata.created().ok())
+}
+
+fn found(path: PathBuf, metadata: &Metadata) -> Result<Found> {
+    let name = path.into_os_string().into_string();
+    let name = name.map_err(|name| Error::Invalid(format!("file name {name:?} is not valid UTF-8: rename the file")))?;
+    let touched = Duration::new(metadata.ctime().try_into().unwrap_or(0), metadata.ctime_nsec().try_into().unwrap_or(0));
+    Ok(Found {
+        file: FileVersion { name, size: metadata.len(), version: version(metadata) },
+        id: id(metadata),
+        modified: metadata.modified().unwrap_or(UNIX_EPOCH),
+        touched: UNIX_EPOCH.checked_add(touched).unwrap_or(UNIX_EPOCH),
+    })
+}
+
+/// Removes the symbolic links to listed files, and the old names of files that were renamed during the listing.
+fn without_aliases(mut files: Vec<Found>) -> Vec<Found> {
+    let mut names = HashMap::<FileId, Vec<usize>>::with_capacity(files.len());
+    files.iter().enumerate().for_each(|(at, found)| names.entry(found.id).or_default().push(at));
+    let mut is_kept = vec![true; files.len()];
+    for (shared, group) in names.iter().filter(|(_, group)| group.len() > 1) {
+        // The later name is examined first, so that a file which moves on is not seen twice.
+        let own = Vec::from_iter(group.iter().rev().map(|at| (*at, fs::symlink_metadata(&files[*at].file.name).ok())));
+        let are_links = own.iter().all(|(_, metadata)| metadata.as_ref().is_some_and(Metadata::is_symlink));
+        own.iter().for_each(|(at, metadata)| is_kept[*at] = are_links || metadata.as_ref().map(id) == Some(*shared));
+    }
+    let mut is_kept = is_kept.into_iter();
+    files.retain(|_| is_kept.next() == Some(true));
+    files
 }
 
 struct LocalFile {
@@ -134,6 +177,7 @@ struct LocalFile {
     /// Without symbolic links.
     path: PathBuf,
     listed: FileVersion,
+    inode: Option<u64>,
 }
 
 impl OpenFile for LocalFile {
@@ -143,12 +187,20 @@ impl OpenFile for LocalFile {
         Ok(bytes)
     }
 
-    fn verify(&self) -> Result<()> {
+    fn writers(&self) -> Writers {
+        Writers::of(&self.file)
+    }
+
+    fn verify(&self, is_exact: bool) -> Result<()> {
         let open = existing(&self.path, self.file.metadata())?;
         let named = existing(&self.path, fs::symlink_metadata(&self.path))?;
         let is_same = open.zip(named).is_some_and(|(open, named)| {
-            let is_listed = open.is_file() && open.len() == self.listed.size && version(&open) == self.listed.version;
-            is_listed && (open.dev(), open.ino()) == (named.dev(), named.ino())
+            let FileVersion { size, version: listed, .. } = &self.listed;
+            let is_listed = if is_exact { open.len() == *size && version(&open) == *listed } else { open.len() >= *size };
+            is_listed
+                && open.is_file()
+                && self.inode.is_none_or(|inode| inode == open.ino())
+                && (open.dev(), open.ino()) == (named.dev(), named.ino())
         });
         if is_same { Ok(()) } else { Err(changed(&self.listed)) }
     }

@@ -79,7 +79,16 @@ fn matches(pattern: &Pattern, name: &str) -> bool {
     pattern.as_str() == name || (pattern.matches(name) && is_visible(name, pattern.as_str()))
 }
 
-fn is_visible(name: &str, pattern: &str) -> bool {
+/// Whether a location has `{a,b}` or `{1..9}`.
+pub(super) fn has_braces(location: &str) -> bool {
+    location
+        .split('{')
+        .skip(1)
+        .filter_map(|rest| rest.split_once('}'))
+        .any(|(inner, _)| inner.contains(',') || inner.contains(".."))
+}
+
+pub(super) fn is_visible(name: &str, pattern: &str) -> bool {
     // `_key=1` is a Hive partition.
     let is_hidden = name.starts_with('.') || (name.starts_with('_') && !name.contains('='));
     // Only root can read lost+found, which is at the top of most mounted volumes.

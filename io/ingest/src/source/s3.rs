@@ -4,12 +4,14 @@ use std::sync::Arc;
 
 use stoa_backup::bucket::{AccessKeys, Bucket, BucketConfig, BucketError};
 use stoa_files::Cancel;
+use stoa_files::internal::refuse_lake_keys;
 
+use super::SourceAccess;
 use super::access::split_bucket;
 use super::files::{OpenFile, changed};
 use super::pattern::{PathPattern, WILDCARDS};
 use super::settings::{check_keys, text};
-use super::{ListedFile, SourceAccess};
+use super::tracking::{FileId, Found, Writers};
 use crate::{Error, FileVersion, Result, SourceSpec};
 
 const CONFIG: [&str; 4] = ["region", "endpoint_url", "suffixes", "request_payer"];
@@ -59,16 +61,24 @@ impl Objects {
         self.bucket()?.list(&self.prefix, None, &cancel.0).map(drop).map_err(|error| self.failed(error))
     }
 
-    pub fn list(&self, cancel: &Cancel) -> Result<Vec<ListedFile>> {
-        let (bucket, mut files, mut token) = (self.bucket()?, vec![], None::<String>);
+    pub fn list(&self, after: &str, cancel: &Cancel) -> Result<Vec<Found>> {
+        let (bucket, mut files, mut others, mut token) = (self.bucket()?, vec![], vec![], None::<String>);
         loop {
-            let page = bucket.list(&self.prefix, token.as_deref(), &cancel.0).map_err(|error| self.failed(error))?;
-            for object in page.objects.into_iter().filter(|object| self.selects(&object.key)) {
+            let page = bucket.list_after(&self.prefix, after, token.as_deref(), &cancel.0).map_err(|error| self.failed(error))?;
+            for object in page.objects {
+                if !self.selects(&object.key) {
+                    others.push(object.key);
+                    continue;
+                }
                 let file = FileVersion { name: object.key, size: object.size, version: object.etag };
-                files.push(ListedFile { file, modified: object.modified });
+                let modified = object.modified;
+                files.push(Found { file, id: FileId::new(None, Some(modified)), modified, touched: modified });
             }
             token = page.next;
             if token.is_none() {
+                let keys = files.iter().map(|found| found.file.name.as_str());
+                refuse_lake_keys(keys.clone(), keys.chain(others.iter().map(String::as_str)))
+                    .map_err(|error| Error::Invalid(error.to_string()))?;
                 return Ok(files);
             }
         }
@@ -119,8 +129,12 @@ impl OpenFile for Object {
     }
 
     /// Each read is conditional on the ETag.
-    fn verify(&self) -> Result<()> {
+    fn verify(&self, _: bool) -> Result<()> {
         Ok(())
+    }
+
+    fn writers(&self) -> Writers {
+        Writers::None
     }
 }
 

@@ -30,8 +30,14 @@ pub(super) fn statements(source: &Source<'_>) -> Rows {
     whole(source.view.store.ended_statements()?, STATEMENTS)
 }
 
+/// Those of a pipeline are for the users who may see it.
 pub(super) fn metrics(source: &Source<'_>) -> Rows {
-    whole(source.view.store.metrics(&source.wanted.texts("METRIC"))?, METRICS)
+    let mut rows = whole(source.view.store.metrics(&source.wanted.texts("METRIC"))?, METRICS)?;
+    let visible = super::pipelines::metric_labels(source)?;
+    rows.retain(
+        |row| !matches!(&row[..], [.., Value::Str(labels), _] if labels.contains("pipeline=") && !visible.contains(labels)),
+    );
+    Ok(rows)
 }
 
 pub(super) fn stored_columns(source: &Source<'_>) -> Rows {

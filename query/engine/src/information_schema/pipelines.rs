@@ -68,6 +68,16 @@ fn visible(source: &Source<'_>) -> Result<Vec<Visible>> {
     Ok(all)
 }
 
+/// The labels of the metrics of the visible pipelines, in Prometheus' text format.
+pub(super) fn metric_labels(source: &Source<'_>) -> Result<BTreeSet<String>> {
+    let labels = |found: &Visible| {
+        let [database, name] =
+            [found.store.database_name(), &found.pipeline.name].map(|name| name.replace('\\', "\\\\").replace('"', "\\\""));
+        format!("database=\"{database}\",pipeline=\"{name}\"")
+    };
+    Ok(visible(source)?.iter().map(labels).collect())
+}
+
 pub(super) fn pipelines(source: &Source<'_>) -> Rows {
     // SHOW PIPELINES needs only the catalog, so it answers while nodes are down.
     let has_progress = source.view.show.is_none();
@@ -171,7 +181,8 @@ pub(super) fn files(source: &Source<'_>, cancel: &CancelToken) -> Result<Vec<Par
         pending.retain(|(name, _)| known.binary_search_by(|known| known.file.name.cmp(name)).is_err());
         parts.push(paged(found.clone(), known, |found, known| {
             let rest = [number(known.file.size), number(known.rows), number(known.batch), time(known.time)];
-            file_row(found, &known.file.name, known.state.name(), rest)
+            let is_partial = known.state == state::FileState::Loaded && !known.is_gone() && known.unread(&known.file) > 0;
+            file_row(found, &known.file.name, if is_partial { "Unloaded" } else { known.state.name() }, rest)
         }));
         parts.push(paged(found, pending, |found, (name, size)| {
             file_row(found, name, "Unloaded", [number(*size), Value::Null, Value::Null, Value::Null])

@@ -8,8 +8,8 @@ use crate::Error;
 
 const FIRST_PAUSE: Duration = Duration::from_millis(5);
 const MAX_PAUSE: Duration = Duration::from_secs(2);
-/// The longest pause after a batch that ran out of memory.
-const MAX_MEMORY_PAUSE: Duration = Duration::from_secs(60);
+/// The longest pause after a batch that ran out of memory or was refused.
+const MAX_SLOW_PAUSE: Duration = Duration::from_secs(60);
 /// During DDL or a failover, a table or a privilege can appear to be missing for a moment.
 const PERMANENT_ATTEMPTS: u32 = 5;
 /// Enough for a batch to lock its table or to shrink, however long each attempt takes.
@@ -24,6 +24,8 @@ pub(super) enum Fault {
     Memory,
     /// The source cannot be reached.
     Source,
+    /// A source that has worked refuses access.
+    Refused,
     /// A node, a disk, a lock or a queue is unavailable, or the outcome of the commit is unknown.
     Unavailable,
     /// The data of the source is at fault.
@@ -69,7 +71,8 @@ impl Backoff {
         match fault {
             Fault::Record => None,
             Fault::Permanent if self.permanent >= PERMANENT_ATTEMPTS || self.permanent > 1 && self.elapsed() > MAX_PAUSE => None,
-            Fault::Memory => Some(took.clamp(pause, MAX_MEMORY_PAUSE)),
+            Fault::Memory => Some(took.clamp(pause, MAX_SLOW_PAUSE)),
+            Fault::Refused => Some((self.elapsed() / 8).clamp(pause, MAX_SLOW_PAUSE)),
             _ => Some(pause),
         }
     }

@@ -50,7 +50,7 @@ fn catch_up(runner: &mut Runner, limit: Option<u64>, lock_timeout: Duration, can
             Err(error) => error,
         };
         runner.note_failure(&error);
-        let fault = Fault::of(&error);
+        let fault = runner.fault(&error);
         let patience = match fault {
             _ if error.cause() == stoa_error::Cause::LockTimeout => lock_timeout.saturating_sub(began.elapsed()),
             Fault::Race | Fault::Unavailable => runner.store.retry_limit().0.max(PATIENCE),
@@ -67,8 +67,14 @@ fn catch_up(runner: &mut Runner, limit: Option<u64>, lock_timeout: Duration, can
             }
         }
     }
-    let unsettled = runner.planner.files.unsettled();
-    loaded.warnings.extend(unsettled.map(|file| format!("file '{}' is still being written and was not loaded", file.name)));
+    let (files, definition) = (&runner.planner.files, &runner.pipeline.definition);
+    let is_strict = definition.stop_on_error && !definition.skip.parser;
+    if let Some(error) = files.unreadable().find(|error| is_strict || matches!(error, stoa_ingest::Error::Unavailable(_))) {
+        return Err(error.clone().into());
+    }
+    loaded
+        .warnings
+        .extend(files.incomplete().map(|name| format!("file '{name}' is still being written and was not loaded to its end")));
     Ok(loaded)
 }
 

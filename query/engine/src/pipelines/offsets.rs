@@ -1,6 +1,4 @@
-//! The statements that edit the state of a pipeline: SET OFFSETS, DROP FILE, DROP ORPHAN FILES and CLEAR PIPELINE ERRORS.
-
-use std::collections::HashSet;
+//! The statements that edit the state of a pipeline: SET OFFSETS, SKIP FILE, DROP FILE, DROP ORPHAN FILES and CLEAR PIPELINE ERRORS.
 
 use stoa_exec::CancelToken;
 use stoa_files::Cancel;
@@ -9,8 +7,9 @@ use stoa_ingest::source::{FileSource, Source};
 use stoa_sql::PipelineOffsets;
 
 use super::planner::Mode;
+use super::planner::files::{Context, edits};
 use super::runner::Runner;
-use super::state::{Change, Cursor, FileState, KnownFile, State};
+use super::state::{Change, Cursor, State};
 use super::{Pipeline, now};
 use crate::writes::Writes;
 use crate::{Error, Result};
@@ -23,7 +22,7 @@ pub(crate) fn survey(writes: &Writes, pipeline: &Pipeline, cancel: &CancelToken)
 pub(crate) fn set_offsets(writes: &Writes, pipeline: &Pipeline, offsets: &PipelineOffsets, cancel: &CancelToken) -> Result<()> {
     let mut runner = Runner::new(writes, pipeline, Mode::Inspect);
     match runner.open_source()? {
-        Source::Files(files) => runner.edit(cancel, &|state, change| set_files(&files, offsets, state, change, cancel))?,
+        Source::Files(files) => set_files(&mut runner, &files, offsets, cancel)?,
         Source::Kafka(topic) => {
             let topic = topic.state(&|| cancel.check().is_err())?;
             topic.complete()?;
@@ -34,26 +33,31 @@ pub(crate) fn set_offsets(writes: &Writes, pipeline: &Pipeline, offsets: &Pipeli
     Ok(())
 }
 
-fn set_files(
+/// Runs an edit that lists the files.
+fn edit_files(
+    runner: &mut Runner,
     source: &FileSource,
-    offsets: &PipelineOffsets,
-    state: &State,
-    change: &mut Change,
     cancel: &CancelToken,
+    edit: &dyn Fn(&Context<'_>, &mut Change) -> Result<()>,
 ) -> Result<()> {
+    let (pipeline, flag) = (runner.pipeline.clone(), Cancel(cancel.flag().clone()));
+    runner.edit(cancel, &|state, change| edit(&Context::new(&pipeline, source, state, &flag), change))
+}
+
+fn set_files(runner: &mut Runner, source: &FileSource, offsets: &PipelineOffsets, cancel: &CancelToken) -> Result<()> {
     match offsets {
-        PipelineOffsets::Earliest => change.removed_files = state.files.values().cloned().collect(),
+        PipelineOffsets::Earliest => runner.edit(cancel, &|state, change| {
+            change.removed_files = state.files.values().cloned().collect();
+            change.moves_listing = change.totals.listing.take().is_some();
+            Ok(())
+        }),
         PipelineOffsets::Latest => {
-            let files = source.list(&Cancel(cancel.flag().clone()))?.into_iter().map(|listed| listed.file);
-            let new = files.filter(|file| state.files.get(&file.name).is_none_or(|known| known.rows == 0 && known.file != *file));
-            change.files =
-                new.map(|file| KnownFile { file, state: FileState::Skipped, rows: 0, batch: 0, time: now() }).collect();
+            edit_files(runner, source, cancel, &|cx, change| Ok(edits::skip(cx, &|_| true, change).map(drop)?))
         }
         PipelineOffsets::At(_) => {
-            return Err(Error::Invalid("only Kafka pipelines have numeric offsets: use EARLIEST, LATEST or DROP FILE".into()));
+            Err(Error::Invalid("only Kafka pipelines have numeric offsets: use EARLIEST, LATEST or DROP FILE".into()))
         }
     }
-    Ok(())
 }
 
 fn set_cursors(topic: &TopicState, offsets: &PipelineOffsets, state: &State, change: &mut Change) -> Result<()> {
@@ -113,10 +117,8 @@ pub(crate) fn skip_file(writes: &Writes, pipeline: &Pipeline, name: &str, cancel
     let mut runner = Runner::new(writes, pipeline, Mode::Inspect);
     let source = file_source(&runner)?;
     let names = possible_names(&runner, &source, name);
-    runner.edit(cancel, &|state, change| {
-        set_files(&source, &PipelineOffsets::Latest, state, change, cancel)?;
-        change.files.retain(|known| names.contains(&known.file.name));
-        if change.is_empty() { Err(no_file(pipeline, name)) } else { Ok(()) }
+    edit_files(&mut runner, &source, cancel, &|cx, change| {
+        if edits::skip(cx, &|name| names.contains(name), change)? { Ok(()) } else { Err(no_file(pipeline, name)) }
     })?;
     drop(runner.survey(cancel));
     Ok(())
@@ -127,13 +129,9 @@ pub(crate) fn drop_file(writes: &Writes, pipeline: &Pipeline, name: &str, cancel
     let mut runner = Runner::new(writes, pipeline, Mode::Inspect);
     let source = file_source(&runner)?;
     let names = possible_names(&runner, &source, name);
-    runner.edit(cancel, &|state, change| {
-        if let Some(known) = names.iter().find_map(|name| state.files.get(name)) {
-            change.removed_files.push(known.clone());
-        } else if !source.list(&Cancel(cancel.flag().clone()))?.iter().any(|listed| names.contains(&listed.file.name)) {
-            return Err(no_file(pipeline, name));
-        }
-        Ok(())
+    edit_files(&mut runner, &source, cancel, &|cx, change| {
+        change.moves_listing = change.totals.listing.take().is_some();
+        if edits::forget_named(cx, &names, change)? { Ok(()) } else { Err(no_file(pipeline, name)) }
     })?;
     drop(runner.survey(cancel));
     Ok(())
@@ -143,13 +141,7 @@ pub(crate) fn drop_file(writes: &Writes, pipeline: &Pipeline, name: &str, cancel
 pub(crate) fn drop_orphan_files(writes: &Writes, pipeline: &Pipeline, cancel: &CancelToken) -> Result<()> {
     let mut runner = Runner::new(writes, pipeline, Mode::Inspect);
     let source = file_source(&runner)?;
-    runner.edit(cancel, &|state, change| {
-        // The listing follows the snapshot, so it cannot lack a file that has just been loaded.
-        let listing = source.list(&Cancel(cancel.flag().clone()))?;
-        let names: HashSet<&str> = listing.iter().map(|listed| listed.file.name.as_str()).collect();
-        change.removed_files = state.files.values().filter(|known| !names.contains(known.file.name.as_str())).cloned().collect();
-        Ok(())
-    })
+    edit_files(&mut runner, &source, cancel, &|cx, change| Ok(edits::forget_orphans(cx, change)?))
 }
 
 pub(crate) fn clear_errors(writes: &Writes, pipeline: &Pipeline, cancel: &CancelToken) -> Result<()> {

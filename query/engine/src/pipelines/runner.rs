@@ -9,14 +9,14 @@ use std::time::{Duration, Instant};
 use stoa_error::{Cause, FailureKind};
 use stoa_exec::CancelToken;
 use stoa_ingest::Origin;
-use stoa_ingest::internal::{FileSlice, Slice};
+use stoa_ingest::internal::Slice;
 use stoa_ingest::source::Source;
 
+use super::Pipeline;
 use super::backoff::Fault;
 use super::planner::{Batch, Limits, Mode, Planner};
-use super::state::{Change, ErrorRow, FileState, KnownFile, State, StateTable};
+use super::state::{Change, ErrorRow, State, StateTable};
 use super::status::Monitor;
-use super::{Pipeline, now};
 use crate::session::pipelines::plan::BatchPlan;
 use crate::session::pipelines::write::Written;
 use crate::writes::Writes;
@@ -109,7 +109,7 @@ impl Runner {
     fn refresh(&mut self, transaction: &dyn Transaction, cancel: &CancelToken) -> Result<()> {
         let table = StateTable { writes: &self.writes, def: &self.pipeline.table, cancel };
         if table.refresh(transaction, &mut self.state)? {
-            self.planner.files.invalidate();
+            self.planner.files.reset();
             self.conflicts = 0;
         }
         self.validated = Some(Instant::now());
@@ -128,7 +128,7 @@ impl Runner {
             let transaction = self.store.begin()?;
             self.refresh(&*transaction, cancel)?;
         }
-        let polled = self.open_source().and_then(|source| self.planner.poll(&source, &self.state, cancel));
+        let polled = self.open_source().and_then(|source| self.planner.poll(&self.pipeline, &source, &self.state, cancel));
         self.publish();
         polled
     }
@@ -196,25 +196,25 @@ impl Runner {
     /// A file that turns out to be damaged after some of its records fails the batch. If the pipeline skips such errors, all of it is skipped.
     fn load_or_skip(&mut self, writer: &Writer, batch: Batch, cancel: &CancelToken) -> Result<Step> {
         let slices = batch.slices.clone();
-        self.load(writer, batch, cancel).or_else(|error| match self.skipped_file(&slices, &error) {
+        self.load(writer, batch, cancel).or_else(|error| match self.skipped_file(&error) {
             Some(change) => self.load(writer, Batch { slices: vec![], change }, cancel),
             // A duplicate key can come from another runner that has just loaded the same records.
             None if Fault::of(&error) == Fault::Record => self.check_state(&*self.store.begin()?, cancel).and(Err(error)),
-            None => Err(error),
+            None => {
+                error.ingest().inspect(|error| self.planner.files.note_failure(error, &slices));
+                Err(error)
+            }
         })
     }
 
-    fn skipped_file(&self, slices: &[Slice], error: &Error) -> Option<Change> {
+    fn skipped_file(&self, error: &Error) -> Option<Change> {
         let stoa_ingest::Error::Record(rejected) = error.ingest()? else { return None };
         let Origin::File { name, line } = &rejected.origin else { return None };
         let definition = &self.pipeline.definition;
         let skips = !definition.stop_on_error || definition.skip.parser && line.is_none();
-        let file = slices.iter().find_map(|slice| match slice {
-            Slice::File(FileSlice { file, .. }) if skips && file.name == *name => Some(file.clone()),
-            _ => None,
-        })?;
-        let mut change = self.state.change();
-        change.files.push(KnownFile { file, state: FileState::Skipped, rows: 0, batch: change.batch(), time: now() });
+        let mut change = skips.then(|| self.state.change())?;
+        self.planner.files.add_findings(&mut change);
+        self.planner.files.reject(name, &mut change);
         let message = format!("{}; the whole file was skipped", rejected.reason);
         change.add_error(ErrorRow { message, ..ErrorRow::from((**rejected).clone()) });
         Some(change)
@@ -223,23 +223,26 @@ impl Runner {
     /// The transaction of a batch.
     fn load(&mut self, writer: &Writer, mut batch: Batch, cancel: &CancelToken) -> Result<Step> {
         let began = Instant::now();
-        let mut step = Step { warnings: batch.change.errors().iter().map(warning).collect(), ..Step::default() };
         let mut transaction = writer.writes.cx().store.clone().begin()?;
-        let mut on_leaves = None;
-        if batch.slices.is_empty() {
-            self.check_state(&*transaction, cancel)?;
+        let written = if batch.slices.is_empty() {
+            self.check_state(&*transaction, cancel).map(|()| None)?
         } else {
             let written = self.write(writer, &mut *transaction, &batch, cancel)?;
-            batch.advance(&written.report.slices)?;
-            self.planner.topic.note_progress(&batch.slices, &written.report.slices);
-            on_leaves = Some(written.on_leaves);
+            self.planner.advance(&mut batch, &written.report)?.then_some(written)
+        };
+        let mut step = Step { warnings: batch.change.errors().iter().map(warning).collect(), ..Step::default() };
+        let on_leaves = written.as_ref().map(|written| written.on_leaves);
+        if let Some(written) = written {
             (step.batches, step.rows) = (1, written.counts.proposed.saturating_sub(written.ignored));
             batch.change.totals.ignored += written.ignored;
             step.rejected = self.store_rejected(&mut *transaction, written, &mut batch.change, cancel)?;
             batch.change.totals.rows += step.rows;
             batch.change.totals.rejected += step.rejected;
+        } else if batch.change.is_empty() {
+            self.planner.files.committed(&batch.slices, &batch.change);
+            return Ok(step);
         }
-        self.commit(transaction, batch.change, cancel)?;
+        self.commit(transaction, &batch.slices, batch.change, cancel)?;
         self.conflicts = 0;
         if let Some(on_leaves) = on_leaves {
             self.monitor.note_batch(began, step.rows, on_leaves);
@@ -295,10 +298,8 @@ impl Runner {
         while let Some(records) = part {
             count += records.len() as u64;
             for rejected in records {
-                if let Origin::File { name, line: None } = &rejected.origin
-                    && let Some(known) = change.files.iter_mut().find(|known| known.file.name == *name && known.rows == 0)
-                {
-                    known.state = FileState::Skipped;
+                if let Origin::File { name, line: None } = &rejected.origin {
+                    self.planner.files.reject(name, change);
                 }
                 change.add_error(rejected.into());
             }
@@ -309,7 +310,13 @@ impl Runner {
     }
 
     /// A change of the definition before the check fails the check, and a later one fails the commit.
-    fn commit(&mut self, mut transaction: Box<dyn Transaction>, mut change: Change, cancel: &CancelToken) -> Result<()> {
+    fn commit(
+        &mut self,
+        mut transaction: Box<dyn Transaction>,
+        slices: &[Slice],
+        mut change: Change,
+        cancel: &CancelToken,
+    ) -> Result<()> {
         self.table(cancel).write(&mut *transaction, &mut change)?;
         if self.is_superseded() {
             return Err(self.superseded());
@@ -319,7 +326,7 @@ impl Runner {
         let as_conflict =
             |error: Error| if error.kind() == FailureKind::DuplicateKey { conflict(error.to_string()) } else { error };
         transaction.commit(cancel).map_err(as_conflict)?;
-        self.planner.files.committed(&change.files);
+        self.planner.files.committed(slices, &change);
         self.state.apply(change);
         self.validated = Some(Instant::now());
         Ok(())
@@ -356,7 +363,7 @@ impl Runner {
         let mut change = self.state.change();
         edit(&self.state, &mut change)?;
         // A commit would restart the batch in progress, so a periodic cleanup could starve a long one.
-        if change.is_empty() { Ok(()) } else { self.commit(transaction, change, cancel) }
+        if change.is_empty() { Ok(()) } else { self.commit(transaction, &[], change, cancel) }
     }
 
     /// Adds the error that ends a run to the errors table.
@@ -370,6 +377,14 @@ impl Runner {
             change.add_error(ErrorRow { stopped: true, ..row.clone() });
             Ok(())
         })
+    }
+
+    /// A source that has worked and now refuses access probably has expired credentials, or a permission that is being changed.
+    /// The allow-list, which opening the source checks, does not change by itself.
+    pub fn fault(&self, error: &Error) -> Fault {
+        let has_worked = self.planner.has_polled() || self.state.totals.batches > 0;
+        let is_refused = matches!(error.ingest(), Some(stoa_ingest::Error::Denied(_)));
+        if is_refused && has_worked && self.open_source().is_ok() { Fault::Refused } else { Fault::of(error) }
     }
 
     /// Shows a failure in the status. Returns the number of consecutive failures.

@@ -34,6 +34,12 @@ pub(super) fn run(store: Arc<dyn Store>, pipeline: &Pipeline, cancel: &CancelTok
     }
 }
 
+/// Messages quote file names and records, which must not start a line of the log.
+fn one_line(message: &dyn std::fmt::Display) -> String {
+    let escape = |c: char| if c.is_control() { c.escape_default().to_string() } else { c.to_string() };
+    message.to_string().chars().map(escape).collect()
+}
+
 struct Worker<'a> {
     runner: Runner,
     name: String,
@@ -55,7 +61,7 @@ impl Worker<'_> {
         let began = Instant::now();
         while !self.has_ended() {
             if let Err(error) = self.runner.survey(self.cancel) {
-                tracing::debug!(pipeline = %self.name, %error, "cannot measure the lag of a stopped pipeline");
+                tracing::debug!(pipeline = %self.name, error = %one_line(&error), "cannot measure the lag of a stopped pipeline");
             }
             let pause = (began.elapsed() / 8).clamp(SURVEY_INTERVALS.0, SURVEY_INTERVALS.1);
             self.sleep_until(self.runner.planner.next_poll(Instant::now() + pause));
@@ -72,10 +78,11 @@ impl Worker<'_> {
                 Ok(step) => {
                     backoff = Backoff::default();
                     for warning in &step.warnings {
-                        tracing::warn!(pipeline = %self.name, "{warning}");
+                        tracing::warn!(pipeline = %self.name, "{}", one_line(warning));
                     }
                     let Runner { planner, state, monitor, .. } = &self.runner;
-                    match planner.topic.check_complete(state) {
+                    let unreadable = planner.files.unreadable().next().cloned();
+                    match unreadable.map_or_else(|| planner.topic.check_complete(state), Err) {
                         Ok(()) => monitor.clear_retries(),
                         Err(error) => self.note_retry(&error.into()),
                     }
@@ -86,7 +93,7 @@ impl Worker<'_> {
                 }
                 Err(_) if self.has_ended() => break,
                 Err(error) => {
-                    let Some(pause) = backoff.pause(Fault::of(&error), began.elapsed()) else { return Some(error) };
+                    let Some(pause) = backoff.pause(self.runner.fault(&error), began.elapsed()) else { return Some(error) };
                     self.note_retry(&error);
                     self.sleep_until(Instant::now() + pause);
                 }
@@ -99,13 +106,13 @@ impl Worker<'_> {
         let retries = self.runner.note_failure(error);
         // Occasional conflicts are normal, and a long outage must not flood the log.
         if retries.is_power_of_two() && (retries >= 8 || retries == 1 && Fault::of(error) != Fault::Race) {
-            tracing::warn!(pipeline = %self.name, retries, %error, "a pipeline batch failed and will be retried");
+            tracing::warn!(pipeline = %self.name, retries, error = %one_line(&error), "a pipeline batch failed and will be retried");
         }
     }
 
     /// Stores the error first, so that it is there once the state is Error.
     fn stop(&mut self, error: &Error) {
-        tracing::error!(pipeline = %self.name, %error, "a pipeline has stopped");
+        tracing::error!(pipeline = %self.name, error = %one_line(&error), "a pipeline has stopped");
         self.runner.note_failure(error);
         while let Err(failure) = self.runner.record_stop(error, self.cancel) {
             if self.has_ended() || !failure.is_retryable() {

@@ -19,6 +19,8 @@ const DEFAULT_REGION: &str = "us-east-1";
 /// After this time the server's credentials file is read again.
 const CACHE_TIME: Duration = Duration::from_secs(60);
 
+static CACHE: Mutex<Vec<(BucketConfig, Instant, Arc<Bucket>)>> = Mutex::new(Vec::new());
+
 /// A user's credentials. `Debug` omits them.
 #[derive(Clone, PartialEq, Eq)]
 pub struct AccessKeys {
@@ -57,7 +59,6 @@ impl Bucket {
     /// # Errors
     /// If a setting is malformed.
     pub fn open(config: &BucketConfig) -> Result<Arc<Bucket>> {
-        static CACHE: Mutex<Vec<(BucketConfig, Instant, Arc<Bucket>)>> = Mutex::new(Vec::new());
         let mut cache = CACHE.lock();
         cache.retain(|(_, created, _)| created.elapsed() < CACHE_TIME);
         if let Some((.., bucket)) = cache.iter().find(|(known, ..)| known == config) {
@@ -66,6 +67,11 @@ impl Bucket {
         let bucket = Arc::new(Bucket::new(config)?);
         cache.push((config.clone(), Instant::now(), bucket.clone()));
         Ok(bucket)
+    }
+
+    /// Makes the next [`Bucket::open`] read the server's credentials again, which may have been renewed.
+    pub(super) fn evict(self: &Arc<Self>) {
+        CACHE.lock().retain(|(.., bucket)| !Arc::ptr_eq(bucket, self));
     }
 
     fn new(config: &BucketConfig) -> Result<Bucket> {

@@ -75,7 +75,17 @@ impl Bucket {
     /// # Errors
     /// If the request fails or is cancelled.
     pub fn list(self: &Arc<Self>, prefix: &str, token: Option<&str>, cancelled: &AtomicBool) -> Result<Page> {
-        let resume = token.map(|token| format!("&continuation-token={}", escape(token))).unwrap_or_default();
+        self.list_after(prefix, "", token, cancelled)
+    }
+
+    /// As [`Bucket::list`], for the keys after one.
+    #[doc(hidden)]
+    pub fn list_after(self: &Arc<Self>, prefix: &str, after: &str, token: Option<&str>, cancelled: &AtomicBool) -> Result<Page> {
+        let resume = match token {
+            Some(token) => format!("&continuation-token={}", escape(token)),
+            None if after.is_empty() => String::new(),
+            None => format!("&start-after={}", escape(after)),
+        };
         let url = format!("{}?list-type=2&encoding-type=url&prefix={}{resume}", self.url, escape(prefix));
         let page = self.get(&url, HeaderMap::new(), PAGE_BYTES, cancelled)?.page()?;
         if token.is_some() && page.next.as_deref() == token {
@@ -124,6 +134,10 @@ impl Bucket {
             loop {
                 match bucket.attempt(&url, &headers, limit).await {
                     Err(BucketError::Unavailable(_)) if retries < RETRIES => {}
+                    Err(error @ BucketError::Denied(_)) => {
+                        bucket.evict();
+                        return Ok(Err(error));
+                    }
                     result => return Ok(result),
                 }
                 tokio::time::sleep(FIRST_DELAY * 2u32.pow(retries)).await;

@@ -10,6 +10,8 @@ use super::{BucketError, Result, invalid, network};
 
 /// The size limit of an error document.
 const ERROR_BYTES: usize = 64 << 10;
+/// Parts of the codes with which stores ask for fewer requests, whatever the status.
+const THROTTLING: [&str; 5] = ["SlowDown", "Throttl", "TooManyRequests", "LimitExceeded", "ThroughputExceeded"];
 
 /// An object of a listing.
 #[derive(Debug)]
@@ -96,7 +98,10 @@ impl Response {
             (408 | 429 | 500 | 502.., ..) | (_, "RequestTimeout" | "RequestTimeTooSkewed", _) => {
                 BucketError::Unavailable(message)
             }
-            (401 | 403, ..) | (_, "ExpiredToken" | "InvalidToken", _) => BucketError::Denied(format!("access denied: {message}")),
+            _ if THROTTLING.iter().any(|word| code.contains(word)) => BucketError::Unavailable(message),
+            (401 | 403, ..) | (_, "ExpiredToken" | "InvalidToken" | "TokenRefreshRequired", _) => {
+                BucketError::Denied(format!("access denied: {message}"))
+            }
             (_, "NoSuchBucket", _) => invalid("the bucket does not exist"),
             (301 | 307 | 400, _, Some(region)) => invalid(format!("{message}: the bucket is in region {region}")),
             (300..400, ..) => invalid(format!("{message}: redirects are not followed; check region and endpoint_url")),

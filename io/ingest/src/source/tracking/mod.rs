@@ -1,5 +1,65 @@
 //! What a pipeline needs to follow files through renames, appends and rotations.
 
+pub(super) mod fingerprint;
+mod probe;
 mod writers;
 
+use std::time::SystemTime;
+
+pub use probe::Probe;
+use serde::{Deserialize, Serialize};
 pub use writers::Writers;
+
+use crate::FileVersion;
+
+/// A file of a listing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Found {
+    /// Its name and version.
+    pub file: FileVersion,
+    /// What it keeps when it is renamed.
+    pub id: FileId,
+    /// Its modification time, which a writer can set.
+    pub modified: SystemTime,
+    /// When it was last written, renamed or linked.
+    pub touched: SystemTime,
+}
+
+/// Tells a file from others with the same name or contents. It omits the device number, which can change at a reboot.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct FileId {
+    /// Objects have none.
+    pub inode: Option<u64>,
+    /// Its creation time in nanoseconds since the Unix epoch, if the source has one. Inode numbers are reused.
+    pub born: Option<u64>,
+}
+
+impl FileId {
+    pub(super) fn new(inode: Option<u64>, born: Option<SystemTime>) -> FileId {
+        let born = born.and_then(|time| u64::try_from(time.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_nanos()).ok());
+        FileId { inode, born: born.filter(|time| *time > 0) }
+    }
+}
+
+/// What happens to other contents under the name of a processed file.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum OnReplace {
+    /// They are reported and count as lag.
+    #[default]
+    Ignore,
+    /// They are a new file.
+    Load,
+    /// The pipeline stops.
+    Stop,
+}
+
+/// The options of a source that concern its planner.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct FilePolicy {
+    /// `replaced_files`.
+    pub on_replace: OnReplace,
+    /// `listing`: new names sort after old ones.
+    pub is_ordered: bool,
+    /// Otherwise an empty file has not been written yet.
+    pub takes_empty_files: bool,
+}

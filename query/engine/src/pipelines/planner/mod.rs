@@ -1,18 +1,18 @@
 //! Chooses the slices of the next batch from a pipeline's state and the contents of its source.
 
-mod files;
+pub(super) mod files;
 mod topic;
 
 use std::time::Instant;
 
-use files::FileBacklog;
+use files::{Context, FileBacklog};
 use stoa_exec::CancelToken;
 use stoa_files::Cancel;
-use stoa_ingest::internal::{FileSlice, Slice, SliceProgress};
+use stoa_ingest::internal::{Report, Slice, SliceProgress};
 use stoa_ingest::source::Source;
 use topic::TopicBacklog;
 
-use super::state::{Change, FileState, KnownFile, State};
+use super::state::{Change, State};
 use super::{Pipeline, now};
 use crate::{Error, PipelineStatus, Result};
 
@@ -74,20 +74,17 @@ impl Batch {
         self.slices.is_empty() && self.change.is_empty()
     }
 
-    /// Moves the state past what the readers have consumed.
+    /// Moves the cursors and the totals past what the readers have consumed.
     pub fn advance(&mut self, progress: &[SliceProgress]) -> Result<()> {
         let mismatch = || Error::from(stoa_exec::Error::Internal("the report of a batch does not match its slices".into()));
         if progress.len() != self.slices.len() {
             return Err(mismatch());
         }
         let (batch, time, mut has_advanced) = (self.change.batch(), now(), false);
-        let Change { totals, cursors, files, .. } = &mut self.change;
+        let Change { totals, cursors, .. } = &mut self.change;
         for (slice, read) in self.slices.iter().zip(progress) {
             match slice {
-                Slice::File(FileSlice { file, .. }) => {
-                    files.push(KnownFile { file: file.clone(), state: FileState::Loaded, rows: read.rows, batch, time });
-                    has_advanced = true;
-                }
+                Slice::File(_) => has_advanced = true,
                 Slice::Offsets(range, _) => {
                     let cursor = cursors.get_mut(&range.partition).filter(|cursor| read.next_offset >= cursor.next);
                     let cursor = cursor.ok_or_else(mismatch)?;
@@ -118,9 +115,9 @@ impl Planner {
     }
 
     /// Asks the source for its contents. `state` must have been read before, so that no cursor is ahead of the answer.
-    pub fn poll(&mut self, source: &Source, state: &State, cancel: &CancelToken) -> Result<()> {
+    pub fn poll(&mut self, pipeline: &Pipeline, source: &Source, state: &State, cancel: &CancelToken) -> Result<()> {
         match source {
-            Source::Files(files) => self.files.poll(files, state, &Cancel(cancel.flag().clone()))?,
+            Source::Files(files) => self.files.poll(Context::new(pipeline, files, state, &Cancel(cancel.flag().clone())))?,
             Source::Kafka(topic) => self.topic.update(topic.state(&|| cancel.check().is_err())?),
         }
         self.last_poll = now();
@@ -129,9 +126,28 @@ impl Planner {
 
     pub fn plan(&self, state: &State, limits: Limits, stop_on_error: bool) -> Result<Batch> {
         let mut batch = Batch { slices: vec![], change: state.change() };
-        self.files.plan(limits, &mut batch);
+        self.files.plan(limits, &mut batch)?;
         self.topic.plan(state, limits, stop_on_error, &mut batch)?;
         Ok(batch)
+    }
+
+    /// Moves the state past what the readers have consumed. Returns false if the slices held only incomplete records.
+    pub fn advance(&mut self, batch: &mut Batch, report: &Report) -> Result<bool> {
+        let mut has_read = !report.rejected.is_empty();
+        for (slice, read) in batch.slices.iter().zip(&report.slices) {
+            has_read |= if let Slice::File(file) = slice { self.files.advance(file, read, &mut batch.change) } else { true };
+        }
+        if has_read {
+            batch.advance(&report.slices)?;
+            self.topic.note_progress(&batch.slices, &report.slices);
+            report.notices.iter().for_each(|notice| batch.change.add_notice(notice));
+        }
+        Ok(has_read)
+    }
+
+    /// Whether the source has answered a poll.
+    pub fn has_polled(&self) -> bool {
+        self.last_poll != 0
     }
 
     /// Whether the last poll found more that can be loaded now.
@@ -145,7 +161,7 @@ impl Planner {
     }
 
     pub fn describe(&self, state: &State, status: &mut PipelineStatus) {
-        if self.last_poll != 0 {
+        if self.has_polled() {
             status.last_poll = self.last_poll;
             self.files.describe(status);
         }

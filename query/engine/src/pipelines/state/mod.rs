@@ -6,9 +6,11 @@
 //! Because the state is a table, replicas, splits and backups carry it together with the loaded rows.
 
 mod errors;
+mod known_file;
 mod rows;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
+use std::ops::Bound;
 use std::sync::Arc;
 
 use arrow::array::{AsArray, RecordBatch};
@@ -24,10 +26,13 @@ use crate::writes::Writes;
 use crate::{Error, Result, Store, Transaction};
 
 pub(crate) use errors::ErrorPages;
-pub(crate) use rows::{Cursor, ErrorRow, FileState, KnownFile, Totals, table};
+pub(crate) use known_file::{FileState, KnownFile, Presence, Writing};
+pub(crate) use rows::{Cursor, ErrorRow, ListingStart, Totals, table};
 
 /// Rows are written in chunks of about this size.
 const CHUNK_BYTES: usize = 1 << 20;
+/// Bounds the totals, which every batch writes.
+const MAX_NOTICES: usize = 100;
 
 /// The committed totals. These three functions take the store of the pipeline's database, and check no privileges.
 pub(crate) fn totals(store: &Arc<dyn Store>, def: &TableDef, cancel: &CancelToken) -> Result<Totals> {
@@ -82,13 +87,18 @@ fn committed<T: Entry>(store: &Arc<dyn Store>, def: &TableDef, cancel: &CancelTo
 pub(crate) struct State {
     pub totals: Totals,
     pub cursors: BTreeMap<i32, Cursor>,
-    pub files: HashMap<String, KnownFile>,
+    pub files: BTreeMap<String, KnownFile>,
 }
 
 impl State {
     /// An empty change of this version.
     pub fn change(&self) -> Change {
         Change::after(&self.totals)
+    }
+
+    /// The files whose names sort after one.
+    pub fn files_after<'a>(&'a self, name: &str) -> impl Iterator<Item = &'a KnownFile> + use<'a> {
+        self.files.range::<str, _>((Bound::Excluded(name), Bound::Unbounded)).map(|(_, known)| known)
     }
 
     /// Follows a change that has committed.
@@ -101,7 +111,7 @@ impl State {
             self.files.remove(&known.file.name);
         }
         self.cursors.extend(change.cursors);
-        self.files.extend(change.files.into_iter().map(|known| (known.file.name.clone(), known)));
+        self.files.extend(change.files);
     }
 }
 
@@ -110,10 +120,13 @@ impl State {
 pub(crate) struct Change {
     pub totals: Totals,
     pub cursors: BTreeMap<i32, Cursor>,
-    pub files: Vec<KnownFile>,
+    /// Written after `removed_files` are deleted.
+    pub files: BTreeMap<String, KnownFile>,
     pub removed_cursors: Vec<Cursor>,
     pub removed_files: Vec<KnownFile>,
     pub clears_errors: bool,
+    /// [`Totals::listing`] is worth a commit of its own.
+    pub moves_listing: bool,
     errors: Vec<ErrorRow>,
     batch: u64,
 }
@@ -130,7 +143,7 @@ impl Change {
     /// Whether it changes at most the totals.
     pub fn is_empty(&self) -> bool {
         let removes = self.clears_errors || !self.removed_cursors.is_empty() || !self.removed_files.is_empty();
-        !removes && self.cursors.is_empty() && self.files.is_empty() && self.errors.is_empty()
+        !removes && !self.moves_listing && self.cursors.is_empty() && self.files.is_empty() && self.errors.is_empty()
     }
 
     /// The ID of the next batch.
@@ -141,6 +154,19 @@ impl Change {
     pub fn add_error(&mut self, error: ErrorRow) {
         self.totals.errors += 1;
         self.errors.push(ErrorRow { id: self.totals.errors, batch: self.batch, time: now(), ..error });
+    }
+
+    /// Adds a warning, unless the pipeline has reported it before.
+    pub fn add_notice(&mut self, notice: &str) {
+        let sum = stoa_columnstore::checksum(notice.as_bytes());
+        if self.totals.notices.len() < MAX_NOTICES && !self.totals.notices.contains(&sum) {
+            self.totals.notices.push(sum);
+            self.add_error(ErrorRow::of_source(None, notice.to_owned()));
+        }
+    }
+
+    pub fn put_file(&mut self, known: KnownFile) {
+        self.files.insert(known.file.name.clone(), known);
     }
 
     pub fn errors(&self) -> &[ErrorRow] {
@@ -182,7 +208,7 @@ impl StateTable<'_> {
         }
         let removed = change.removed_cursors.iter().map(Entry::encode).chain(change.removed_files.iter().map(Entry::encode));
         self.in_chunks(removed, &mut |rows| self.remove(transaction, rows))?;
-        let positions = change.cursors.values().map(Entry::encode).chain(change.files.iter().map(Entry::encode));
+        let positions = change.cursors.values().map(Entry::encode).chain(change.files.values().map(Entry::encode));
         self.in_chunks(positions.chain([change.totals.encode()]), &mut |rows| {
             self.remove(transaction, rows)?;
             transaction.insert(&self.def.name, rows).map(drop)

@@ -10,8 +10,9 @@ use arrow::datatypes::DataType;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use stoa_columnstore::{BitmapIndex, ColumnDef, TableDef, UniqueKey};
-use stoa_ingest::{FileVersion, Origin, RejectKind, Rejected};
+use stoa_ingest::{Origin, RejectKind, Rejected};
 
+use super::KnownFile;
 use crate::{Error, Result};
 
 /// Always 0, which keeps all rows on one partition.
@@ -69,6 +70,20 @@ pub(crate) struct Totals {
     pub last_batch_time: i64,
     /// The topic that the cursors refer to, if its brokers report IDs.
     pub topic_id: Option<String>,
+    /// Where an ordered listing starts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub listing: Option<ListingStart>,
+    /// The checksums of the notices that were reported.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notices: Vec<u64>,
+}
+
+/// All files up to a name are processed.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ListingStart {
+    /// The checksum of the location and CONFIG for which that holds.
+    pub selection: u64,
+    pub after: String,
 }
 
 /// The position of a pipeline in a Kafka partition.
@@ -86,46 +101,6 @@ pub(crate) struct Cursor {
     /// The last batch that read the partition, or 0.
     pub batch: u64,
     pub time: i64,
-}
-
-/// Why a file is not pending.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum FileState {
-    Loaded,
-    /// By SET OFFSETS LATEST, or because it cannot be decoded.
-    Skipped,
-    /// It was modified afterwards, and the new contents are not loaded.
-    Changed,
-}
-
-impl FileState {
-    pub fn name(self) -> &'static str {
-        match self {
-            FileState::Loaded => "Loaded",
-            FileState::Skipped => "Skipped",
-            FileState::Changed => "Changed",
-        }
-    }
-}
-
-/// A file that a pipeline has processed.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct KnownFile {
-    #[serde(with = "StoredFile")]
-    pub file: FileVersion,
-    pub state: FileState,
-    pub rows: u64,
-    /// The batch that read it, or 0.
-    pub batch: u64,
-    pub time: i64,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(remote = "FileVersion")]
-struct StoredFile {
-    name: String,
-    size: u64,
-    version: String,
 }
 
 /// A rejected record, a warning about the source, or the error that stopped a pipeline.
@@ -152,6 +127,10 @@ impl ErrorRow {
     /// Padded, so that the rows are stored in the order of their IDs.
     pub(super) fn name(id: u64) -> String {
         format!("{id:012}")
+    }
+
+    pub fn of_file(name: &str, message: String) -> ErrorRow {
+        ErrorRow::of_source(Some(Origin::File { name: name.to_owned(), line: None }), message)
     }
 
     pub fn of_source(origin: Option<Origin>, message: String) -> ErrorRow {
@@ -302,7 +281,10 @@ pub(super) fn malformed(reason: &dyn std::fmt::Display) -> Error {
 
 #[cfg(test)]
 mod tests {
+    use stoa_ingest::FileVersion;
+
     use super::*;
+    use crate::pipelines::state::known_file::{FileState, Track};
 
     fn check<T: Entry + PartialEq + std::fmt::Debug>(entry: T, stored: &str) {
         assert_eq!(entry.encode().unwrap().value, stored);
@@ -322,8 +304,12 @@ mod tests {
         );
         let file = FileVersion { name: "a".to_owned(), size: 1, version: "v".to_owned() };
         check(
-            KnownFile { file, state: FileState::Loaded, rows: 2, batch: 3, time: 4 },
+            KnownFile { file, state: FileState::Loaded, rows: 2, batch: 3, time: 4, track: None },
             r#"{"file":{"name":"a","size":1,"version":"v"},"state":"Loaded","rows":2,"batch":3,"time":4}"#,
+        );
+        assert_eq!(
+            serde_json::to_string(&Track::default()).unwrap(),
+            r#"{"id":{"inode":null,"born":null},"position":{"prefix":{"bytes":0,"edges":null,"whole":null},"resume":{"at":{"text":0,"lines":0,"state":"records"}}},"writing":"Open","is_log":false,"presence":"Listed"}"#,
         );
         let origin = Some(Origin::Message { partition: 1, offset: 2 });
         check(
