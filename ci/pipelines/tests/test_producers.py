@@ -19,7 +19,7 @@ def messages(stoa):
     return [message for (message,) in stoa.sql("SELECT error_message FROM information_schema.pipelines_errors ORDER BY error_id")]
 
 
-@pytest.mark.parametrize("seed", map(int, os.environ.get("PRODUCER_SEEDS", "1 2").split()))
+@pytest.mark.parametrize("seed", [int(seed) for seed in os.environ.get("PRODUCER_SEEDS", "1 2").split()])
 def test_a_random_producer_under_kills(start, shape, seed):
     stoa, kind, down = start(shape), ["CSV", "JSON"][seed % 2], None
     create(stoa, '{"replaced_files": "load"}', columns="id BIGINT, v BIGINT", tail=f"FORMAT {kind}")

@@ -86,6 +86,22 @@ pub(super) fn vanished(name: &str, bytes: u64) -> ErrorRow {
     ErrorRow::of_file(name, format!("the file was removed or overwritten with {} not loaded", crate::count(bytes, "byte")))
 }
 
+/// Removes the unread files that a listing has, under any name or as a likely copy. Returns whether any remain.
+pub(super) fn retain_lost(files: &mut Vec<&KnownFile>, listing: &[Found]) -> bool {
+    if !files.is_empty() {
+        let kin = Kin::of(files.iter().copied());
+        let copied: HashSet<&str> =
+            listing.iter().flat_map(|found| kin.originals(&found.file)).map(|known| &*known.file.name).collect();
+        let present: HashSet<_> =
+            listing.iter().map(|found| found.id.inode.map(|_| found.id).ok_or(&found.file.version)).collect();
+        files.retain(|known| {
+            let id = known.track().id;
+            !copied.contains(&*known.file.name) && !present.contains(&id.inode.map(|_| id).ok_or(&known.file.version))
+        });
+    }
+    !files.is_empty()
+}
+
 /// The fingerprint of a file that is not loaded. One that cannot be read has no checksums.
 pub(super) fn fingerprint(cx: &Context<'_>, found: &Found) -> Result<Fingerprint> {
     match cx.probe(found).fingerprint() {

@@ -170,21 +170,14 @@ impl FileBacklog {
 
     /// Reports the new files that were removed before they could be read.
     fn note_vanished(&mut self, cx: &Context<'_>, before: &BTreeMap<String, Pending>, listing: &[Found]) -> Result<()> {
-        let is_listed = |name: &str| listing.binary_search_by(|found| found.file.name.as_str().cmp(name)).is_ok();
-        let mut missing =
-            Vec::from_iter(before.values().filter(|old| old.is_new && self.mode != Mode::Inspect && !is_listed(old.name())));
-        let keep_missing = |missing: &mut Vec<&Pending>, listing: &[Found]| {
-            let key = |found: &Found| found.id.inode.map(|_| found.id).ok_or_else(|| found.file.version.clone());
-            let present = HashSet::<_>::from_iter(listing.iter().map(key));
-            missing.retain(|old| !present.contains(&key(&old.found)));
-        };
-        if !missing.is_empty() {
-            keep_missing(&mut missing, listing);
+        let at = |name: &str| listing.binary_search_by(|found| found.file.name.as_str().cmp(name));
+        let is_missing = |old: &&Pending| old.is_new && !at(old.name()).is_ok_and(|at| listing[at].id == old.found.id);
+        let mut missing = Vec::from_iter(before.values().filter(is_missing).map(|old| &old.known));
+        if self.mode == Mode::Inspect || !identity::retain_lost(&mut missing, listing) {
+            return Ok(());
         }
-        if !missing.is_empty() {
-            keep_missing(&mut missing, &cx.source.find(cx.after, cx.cancel)?);
-        }
-        self.vanished.extend(missing.iter().map(|old| identity::vanished(old.name(), old.bytes())));
+        identity::retain_lost(&mut missing, &cx.source.find(cx.after, cx.cancel)?);
+        self.vanished.extend(missing.iter().map(|old| identity::vanished(&old.file.name, old.file.size)));
         Ok(())
     }
 
