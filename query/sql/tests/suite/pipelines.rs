@@ -10,7 +10,7 @@ use crate::catalog::Tables;
 
 const FS: &str = "CREATE PIPELINE p AS LOAD DATA FS 'in/*'";
 
-const DEFINITIONS: [&str; 6] = [
+const DEFINITIONS: [&str; 9] = [
     "create pipeline if not exists d.p as load data fs 'it''s/*' into table t",
     r#"CREATE OR REPLACE AGGREGATOR PIPELINE p AS LOAD DATA S3 "b/k" CONFIG '{"region": "r", "suffixes": ["csv"]}' BATCH_INTERVAL 0
        MAX_PARTITIONS_PER_BATCH 2 DISABLE OUT_OF_ORDER OPTIMIZATION IGNORE SKIP PARSER ERRORS INTO TABLE `t` CHARACTER SET latin1
