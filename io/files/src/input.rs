@@ -390,11 +390,20 @@ struct Decoded<R> {
     decoder: Decoder,
     text: Cursor<Vec<u8>>,
     over: bool,
+    /// An invalid character follows `text`.
+    is_invalid: bool,
 }
 
 impl<R: Read> Decoded<R> {
     fn new(input: R, encoding: &'static Encoding) -> Decoded<R> {
-        Decoded { input, encoding, decoder: encoding.new_decoder_with_bom_removal(), text: Cursor::default(), over: false }
+        Decoded {
+            input,
+            encoding,
+            decoder: encoding.new_decoder_with_bom_removal(),
+            text: Cursor::default(),
+            over: false,
+            is_invalid: false,
+        }
     }
 }
 
@@ -402,18 +411,19 @@ impl<R: Read> Read for Decoded<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         loop {
             let read = self.text.read(buffer)?;
-            if read > 0 || buffer.is_empty() || self.over {
+            if read > 0 || buffer.is_empty() || (self.over && !self.is_invalid) {
                 return Ok(read);
+            }
+            let wrong = || io::Error::new(io::ErrorKind::InvalidData, format!("the text is not {}", self.encoding.name()));
+            if self.is_invalid {
+                return Err(wrong());
             }
             let mut bytes = vec![0; MAGIC];
             let filled = fill(&mut self.input, &mut bytes)?;
             self.over = filled < bytes.len();
-            let wrong = || io::Error::new(io::ErrorKind::InvalidData, format!("the text is not {}", self.encoding.name()));
             let mut text = vec![0; self.decoder.max_utf8_buffer_length_without_replacement(filled).ok_or_else(wrong)?];
             let (result, _, written) = self.decoder.decode_to_utf8_without_replacement(&bytes[..filled], &mut text, self.over);
-            if !matches!(result, DecoderResult::InputEmpty) {
-                return Err(wrong());
-            }
+            self.is_invalid = !matches!(result, DecoderResult::InputEmpty);
             text.truncate(written);
             self.text = Cursor::new(text);
         }

@@ -5,11 +5,20 @@ use encoding_rs::Encoding;
 use stoa_functions::internal::CastRules;
 
 use crate::Column;
+pub use crate::blocks::{Block, Blocks, Carry, PendingBlock};
 use crate::decode::reason;
+pub use crate::delimited::{
+    Candidates, Fit, Separators, Spacing, TITLE_ROWS, Trailing, Unpadded, Width, candidates, has_spreadsheet_start, is_title,
+    may_group_with_points, spacing,
+};
 pub use crate::input::{TextStorage, decompressed, is_compressed, open_text};
 pub use crate::interchange::{assign, export_instants};
+pub use crate::json::framing::{Arrays, Cursor as JsonCursor, Frame, Framing, Scope, indent};
+pub use crate::json::root::Document;
 pub use crate::many::lake::{check_listed as refuse_lake_keys, check_local as refuse_lake_files};
 pub use crate::pushdown::{Pruning, keeps_order};
+pub use crate::table::{match_names, name_position, names_columns};
+pub use crate::values::temporal::discards_offset;
 use crate::values::{Forms, Texts};
 pub use crate::values::{year_text, year_values};
 pub use stoa_functions::internal::mysql::is_year;

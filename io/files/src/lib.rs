@@ -7,6 +7,7 @@
 mod arrays;
 mod arrow_file;
 mod arrow_messages;
+mod blocks;
 mod cancel;
 #[doc(hidden)]
 pub mod decode;

@@ -105,30 +105,9 @@ impl Table {
         Ok(table)
     }
 
-    /// For each column, its position among the columns that a file names: by name, or by position where the table has none of the
-    /// names. `None`: the file does not have it, and its rows have the column's default.
+    /// As [`match_names`], for a file.
     pub(crate) fn match_columns(&self, path: &Path, names: &[String]) -> Result<Vec<Option<usize>>> {
-        let position = |column: &Column| {
-            let untrimmed = names.iter().position(|name| name.eq_ignore_ascii_case(&column.name));
-            untrimmed.or_else(|| names.iter().position(|name| same(name, &column.name)))
-        };
-        let found: Vec<Option<usize>> = self.columns.iter().map(position).collect();
-        if !self.by_name && found.iter().all(Option::is_none) && self.columns.len() == names.len() {
-            return Ok((0..names.len()).map(Some).collect());
-        }
-        // A name that the table does not have may be a missing column's, spelt otherwise.
-        let other = names.iter().find(|name| self.columns.iter().all(|c| !same(name, &c.name)));
-        for (column, _) in self.columns.iter().zip(&found).filter(|(_, found)| found.is_none()) {
-            let why = match other {
-                _ if column.default.is_some() => continue,
-                _ if !column.nullable => ", and it is NOT NULL".to_owned(),
-                Some(other) => format!("; the file has '{other}', which the table does not"),
-                None => continue,
-            };
-            let (column, table) = (&column.name, &self.name);
-            return Err(Error::content(path, format!("column '{column}' of table '{table}' is missing from the file{why}")));
-        }
-        Ok(found)
+        match_names(self, names).map_err(|what| Error::content(path, what))
     }
 
     /// As [`Table::match_columns`] for delimited text, whose columns may be in a given order.
@@ -151,6 +130,42 @@ impl Table {
     pub(crate) fn count_known(&self, names: &[String]) -> usize {
         names.iter().filter(|name| self.columns.iter().any(|c| same(name, &c.name))).count()
     }
+}
+
+/// For each column, its position among the columns that a file names: by name, or by position where the table has none of the
+/// names. `None`: the file does not have it, and its rows have the column's default.
+///
+/// # Errors
+/// If a column without a default is missing, and it is NOT NULL or the file has an unknown name.
+pub fn match_names(table: &Table, names: &[String]) -> std::result::Result<Vec<Option<usize>>, String> {
+    let position = |column: &Column| name_position(names.iter(), &column.name);
+    let found: Vec<Option<usize>> = table.columns.iter().map(position).collect();
+    if !table.by_name && found.iter().all(Option::is_none) && table.columns.len() == names.len() {
+        return Ok((0..names.len()).map(Some).collect());
+    }
+    // A name that the table does not have may be a missing column's, spelt otherwise.
+    let other = names.iter().find(|name| table.columns.iter().all(|c| !same(name, &c.name)));
+    for (column, _) in table.columns.iter().zip(&found).filter(|(_, found)| found.is_none()) {
+        let why = match other {
+            _ if column.default.is_some() => continue,
+            _ if !column.nullable => ", and it is NOT NULL".to_owned(),
+            Some(other) => format!("; the file has '{other}', which the table does not"),
+            None => continue,
+        };
+        let (column, table) = (&column.name, &table.name);
+        return Err(format!("column '{column}' of table '{table}' is missing from the file{why}"));
+    }
+    Ok(found)
+}
+
+/// The position of a column among the names of a file, in any case. A name without spaces around it takes precedence.
+pub fn name_position<'a>(mut names: impl Iterator<Item = &'a String> + Clone, wanted: &str) -> Option<usize> {
+    names.clone().position(|name| name.eq_ignore_ascii_case(wanted)).or_else(|| names.position(|name| same(name, wanted)))
+}
+
+/// Whether a row is a header for a table: at least half of its cells name columns.
+pub fn names_columns(table: &Table, cells: &[String]) -> bool {
+    table.count_known(cells) * 2 >= cells.len()
 }
 
 /// Where columns of a table are in a file.

@@ -3,12 +3,19 @@
 use super::records::{Kind, Records};
 use super::types::{is_typed, is_year};
 use crate::Table;
+use crate::table::names_columns;
 use crate::values::is_null_word;
 
 /// Rows that are compared with the first one.
 const COMPARED: usize = 200;
 /// Rows above the header, at most.
-const ABOVE: usize = 6;
+pub const TITLE_ROWS: usize = 6;
+
+/// Whether a row may be a title, or name groups of columns: it has no values, and fewer texts than the header below it.
+pub fn is_title(cells: &[String], width: usize) -> bool {
+    let filled = cells.iter().filter(|cell| !cell.trim_ascii().is_empty()).count();
+    width > 2 && filled * 3 <= width * 2 && !cells.iter().any(|cell| is_typed(cell.as_bytes()))
+}
 
 /// The first rows of a file, which have `width` fields each.
 pub(super) struct Rows<'a> {
@@ -49,14 +56,13 @@ impl<'a> Rows<'a> {
     pub fn start(&self, table: Option<&Table>) -> Start {
         let is_header = |row: &usize| match table {
             // Values that do not fit are an error, not names.
-            Some(table) => table.count_known(&self.texts(*row)) * 2 >= self.width,
+            Some(table) => names_columns(table, &self.texts(*row)),
             None => self.differs(*row),
         };
-        // Titles and names of groups of columns have fewer fields, and the header below them has all.
-        let plain = |row: usize| (0..self.width).all(|at| !is_typed(self.field(row, at)));
-        let titles = |row: usize| (0..row).all(|above| self.filled(above) * 3 <= self.width * 2 && plain(above));
-        let below = (1..self.count().min(ABOVE)).find(|row| self.filled(*row) == self.width && titles(*row) && is_header(row));
-        if let Some(row) = below.filter(|_| self.width > 2) {
+        let titles = |row: usize| (0..row).all(|above| is_title(&self.texts(above), self.width));
+        let below =
+            (1..self.count().min(TITLE_ROWS)).find(|row| self.filled(*row) == self.width && titles(*row) && is_header(row));
+        if let Some(row) = below {
             return Start { row, header: true };
         }
         let nameless = self.width > 1 && self.filled(0) == 0 && self.count() > 1 && table.is_none();

@@ -1,5 +1,8 @@
 //! How the numbers of a file are written: which mark is the decimal point, and which one stands between thousands.
 
+use arrow::datatypes::DataType;
+
+use super::records::Records;
 use super::types::{Class, Column, Sample, class};
 use crate::options::Options;
 use crate::values::Forms;
@@ -99,6 +102,15 @@ impl Sample<'_> {
         let any = |at: usize, is: &dyn Fn(&[u8]) -> bool| self.fields(at).any(|(_, text)| is(text));
         columns.iter().any(|at| any(*at, &is_small) && any(*at, &is_round))
     }
+}
+
+/// Whether points may separate thousands in the records of a semicolon-separated file. `types` has the type of each field.
+pub fn may_group_with_points(records: &Records, types: &[DataType]) -> bool {
+    let (texts, wholes): (Vec<_>, Vec<_>) = types.iter().map(|ty| (!ty.is_numeric(), ty.is_integer())).unzip();
+    let (width, names, options) = (types.len(), &vec![String::new(); types.len()], Options::default());
+    let sample =
+        Sample { records, width, names, texts: &texts, typed: false, typed_cells: false, semicolons: true, wholes: &wholes };
+    !sample.types(&options).is_ok_and(|types| types.forms.thousands != Some('.'))
 }
 
 /// Whether a text is a number with these marks, without losing zeros in front.

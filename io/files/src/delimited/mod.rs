@@ -11,7 +11,9 @@ mod ranges;
 mod records;
 mod rows;
 mod scan;
+mod separators;
 mod types;
+mod width;
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -20,10 +22,17 @@ use stoa_functions::internal::CastRules;
 use stoa_plan::DataType;
 
 pub use self::blocks::end_of_records;
+pub use self::detect::Spacing;
+pub use self::detect::tolerant::{Candidates, candidates, spacing};
+pub use self::header::{TITLE_ROWS, is_title};
+pub use self::marks::may_group_with_points;
+pub use self::padding::{Unpadded, has_spreadsheet_start};
 use self::records::MAX_FIELDS;
 pub use self::records::{Field, Flaw, Kind, Records, Splitter, Syntax, is_blank, line_end};
 pub use self::scan::control;
+pub use self::separators::Separators;
 pub use self::types::Note;
+pub use self::width::{Fit, Trailing, Width};
 use crate::input::Text;
 use crate::many::Found;
 use crate::names::unique;
@@ -31,7 +40,7 @@ use crate::table::Known;
 use crate::values::without_currency;
 use crate::{Error, Options, Sink, Table, evidence, pasted};
 
-pub(crate) use self::blocks::{Cutter, Used, read};
+pub(crate) use self::blocks::{Cutter, read};
 pub(crate) use self::dialect::{Dialect, extension};
 pub(crate) use self::records::MAX_COLUMNS;
 pub(crate) use self::rows::Layout;
@@ -250,14 +259,7 @@ impl File {
         }
         let newline = if self.text.head.contains(&b'\n') { b'\n' } else { b'\r' };
         let begun = self.text.head.split_off(self.from);
-        let cutter = Cutter {
-            input: self.text.rest,
-            begun,
-            quote: self.dialect.syntax.quote,
-            newline,
-            used: Used::default(),
-            continues: false,
-        };
+        let cutter = Cutter { input: self.text.rest, begun, quote: self.dialect.syntax.quote, newline, continues: false };
         blocks::read(&self.path, cutter, layout, self.line, threads, sink)
     }
 }

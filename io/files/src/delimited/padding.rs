@@ -15,18 +15,23 @@ const MAX_HELD: usize = 64 << 20;
 /// Whether a text has a byte order mark, a legacy encoding, title lines, a carriage return at the end of its first record, or
 /// several terminated rows of bare delimiters at its end. One such row is common in query results, where NULLs sort last.
 pub(super) fn is_from_spreadsheet(text: &Text, dialect: &Dialect, has_titles: bool) -> bool {
+    is_run(after_data(text, dialect.syntax.delimiter))
+        || has_spreadsheet_start(&text.head, dialect.syntax.quote, text.has_bom || text.encoding.is_some(), has_titles)
+}
+
+/// Whether the start of a file shows that it is a spreadsheet export. `is_encoded`: it has a byte order mark or is not UTF-8.
+pub fn has_spreadsheet_start(head: &[u8], quote: Option<u8>, is_encoded: bool, has_titles: bool) -> bool {
     let mut quoted = false;
-    let first_break = text.head.iter().find(|byte| {
-        quoted ^= Some(**byte) == dialect.syntax.quote;
+    let first_break = head.iter().find(|byte| {
+        quoted ^= Some(**byte) == quote;
         !quoted && matches!(byte, b'\r' | b'\n')
     });
-    let is_run =
-        |rows: &[u8]| rows.ends_with(b"\n") && rows.split(|byte| *byte == b'\n').filter(|row| !row.is_empty()).count() > 1;
-    is_run(after_data(text, dialect.syntax.delimiter))
-        || text.has_bom
-        || text.encoding.is_some()
-        || has_titles
-        || first_break == Some(&b'\r')
+    is_encoded || has_titles || first_break == Some(&b'\r')
+}
+
+/// Whether there are several terminated rows.
+fn is_run(rows: &[u8]) -> bool {
+    rows.ends_with(b"\n") && rows.split(|byte| *byte == b'\n').filter(|row| !row.is_empty()).count() > 1
 }
 
 /// Where the final run of delimiters and line breaks starts.
@@ -54,18 +59,19 @@ pub(super) fn remove(text: &mut Text, from: usize, delimiter: u8) -> bool {
     } else {
         let start = run_start(&text.head, delimiter);
         let (held, input) = (text.head.split_off(start.max(from)), std::mem::replace(&mut text.rest, Box::new(io::empty())));
-        text.rest = Box::new(Unpadded { input, delimiter, held, in_row: start > from, ready: Cursor::default() });
+        text.rest = Box::new(Unpadded { held, in_row: start > from, ..Unpadded::new(input, delimiter) });
     }
     is_padded
 }
 
-/// Removes the padding from a stream that starts at a record.
-pub(super) fn without_padding(input: Box<dyn Read + Send>, delimiter: u8) -> Box<dyn Read + Send> {
-    Box::new(Unpadded { input, delimiter, held: vec![], in_row: false, ready: Cursor::default() })
-}
-
 /// Passes a stream through, except for the padding at its end.
-struct Unpadded {
+pub struct Unpadded {
+    /// Nothing else shows that this is a spreadsheet export, so only several terminated rows are padding.
+    pub needs_run: bool,
+    /// A run of more bytes is read as rows.
+    pub max_held: usize,
+    /// Called if rows are dropped.
+    pub on_drop: Box<dyn Fn() + Send>,
     input: Box<dyn Read + Send>,
     delimiter: u8,
     /// The delimiters and line breaks since the last data.
@@ -73,6 +79,14 @@ struct Unpadded {
     /// The first line of `held` completes a row.
     in_row: bool,
     ready: Cursor<Vec<u8>>,
+}
+
+impl Unpadded {
+    /// Reads a stream that starts at a record.
+    pub fn new(input: Box<dyn Read + Send>, delimiter: u8) -> Unpadded {
+        let (on_drop, ready) = (Box::new(|| ()), Cursor::default());
+        Unpadded { needs_run: false, max_held: MAX_HELD, on_drop, input, delimiter, held: vec![], in_row: false, ready }
+    }
 }
 
 impl Read for Unpadded {
@@ -84,12 +98,16 @@ impl Read for Unpadded {
             }
             let read = self.input.read(buffer)?;
             if read == 0 {
-                self.held.truncate(line_end(&self.held, true).filter(|_| self.in_row).unwrap_or(0));
+                let end = line_end(&self.held, true).filter(|_| self.in_row).unwrap_or(0);
+                if self.held[end..].contains(&self.delimiter) && (!self.needs_run || is_run(&self.held[end..])) {
+                    self.held.truncate(end);
+                    (self.on_drop)();
+                }
                 self.ready = Cursor::new(std::mem::take(&mut self.held));
                 return self.ready.read(buffer);
             }
             let (data, run) = buffer[..read].split_at(run_start(&buffer[..read], self.delimiter));
-            if data.is_empty() && self.held.len() < MAX_HELD {
+            if data.is_empty() && self.held.len() < self.max_held {
                 self.held.extend_from_slice(run);
                 continue;
             }

@@ -9,7 +9,7 @@ use std::ops::Range;
 
 use super::records::Records;
 use super::rows::Layout;
-use super::{Cutter, File, Used, padding};
+use super::{Cutter, File, padding};
 use crate::input::Seekable;
 
 /// The bytes in which a boundary is sought; a larger window is tried if a smaller one has none.
@@ -36,9 +36,9 @@ impl File {
         }
         let (mut input, continues) = (file.range(from..to)?, to < file.size);
         if self.skips_padding && !continues {
-            input = padding::without_padding(input, self.dialect.syntax.delimiter);
+            input = Box::new(padding::Unpadded::new(input, self.dialect.syntax.delimiter));
         }
-        Ok(Cutter { input, begun: vec![], quote: self.dialect.syntax.quote, newline: b'\n', used: Used::default(), continues })
+        Ok(Cutter { input, begun: vec![], quote: self.dialect.syntax.quote, newline: b'\n', continues })
     }
 
     /// The probable start of a record after an offset, or the end of the file.

@@ -2,6 +2,7 @@
 //! the line where its record begins.
 
 use super::scan::Scan;
+use super::separators::Separators;
 
 /// Columns of a text file.
 pub(crate) const MAX_COLUMNS: usize = 1 << 16;
@@ -259,6 +260,16 @@ impl<'a> Splitter<'a> {
 
     /// Adds the next record to `out`; false if there is none that is whole. An empty line is a record of one empty field.
     pub fn read(&mut self, out: &mut Records) -> Result<bool, Flaw> {
+        self.scan::<false>(None, out)
+    }
+
+    /// As [`Splitter::read`], with other separators than those of the syntax.
+    pub fn read_separated(&mut self, separators: &Separators, out: &mut Records) -> Result<bool, Flaw> {
+        self.scan::<true>(Some(separators), out)
+    }
+
+    #[inline(always)]
+    fn scan<const CUSTOM: bool>(&mut self, separators: Option<&Separators>, out: &mut Records) -> Result<bool, Flaw> {
         while self.syntax.comment.is_some() && self.text.get(self.at) == self.syntax.comment.as_ref() {
             if !self.skip_line() {
                 return Ok(false);
@@ -269,7 +280,7 @@ impl<'a> Splitter<'a> {
             return Ok(false);
         }
         let (unescaped, fields, raw) = (out.unescaped.len(), out.fields.len(), out.raw.len());
-        let mut scan = Scan::new(self.syntax, &self.special, self.quick, input, self.over);
+        let mut scan = Scan::<CUSTOM>::new(self.syntax, &self.special, separators, self.quick, input, self.over);
         let whole = scan.record(out);
         if let Ok(true) = whole {
             out.lines.push(self.line);

@@ -3,17 +3,19 @@
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
+use arrow::array::{ArrayRef, BooleanArray, RecordBatch, RecordBatchOptions};
 use arrow::compute::concat;
+use arrow::compute::kernels::zip::zip;
 use arrow::datatypes::{DataType, Field, Schema};
 use arrow::error::ArrowError;
 use stoa_error::Cause;
 
 use super::dialect::Dialect;
-use super::records::{Flaw, Kind, MAX_FIELDS, Records, Splitter, is_blank};
+use super::records::{Flaw, Kind, MAX_FIELDS, Records, Splitter};
 use super::types::is_canonical_number;
-use crate::json::{Keys, Objects};
-use crate::values::{Column, Texts, TypeMismatch, is_null_word};
+use super::width::{Fit, Trailing, Width};
+use crate::json::{Keys, Objects, is_absent};
+use crate::values::{Column, Texts, TypeMismatch, check_nulls, is_null_word};
 use crate::{BadRow, Place, Table};
 
 /// Records of a batch.
@@ -69,10 +71,10 @@ impl<'a> Parser<'a> {
         }
     }
 
-    fn skip_line(&mut self) -> bool {
+    fn skip_record(&mut self) -> bool {
         match self {
             Parser::Delimited(splitter) => splitter.skip_line(),
-            Parser::Json(objects, _) => objects.skip_line(),
+            Parser::Json(objects, _) => objects.skip_record(),
         }
     }
 
@@ -262,7 +264,7 @@ impl Layout {
                 let fields = Fields { records, width: self.width, at };
                 let texts =
                     Texts { column: fields, empty_is_null: true, inferred: self.table.inferred, forms: self.dialect.forms };
-                self.check_cells(fields, column).and_then(|()| texts.array_of(column)).map_err(
+                self.check_cells(fields, column).and_then(|()| self.values(texts, column)).map_err(
                     |TypeMismatch { row, what, cause }| {
                         let text = String::from_utf8_lossy(records.text(row)).into_owned();
                         (row, BadRow { line: records.line(row), column: Some(column.name.clone()), what, cause, text })
@@ -271,6 +273,24 @@ impl Layout {
             }
         };
         self.table.columns.iter().zip(&self.columns).map(array).collect()
+    }
+
+    /// A column that the first objects of a JSON file lack has its default, as in a short file, wherever its key is absent.
+    fn values(&self, texts: Texts<Fields<'_>>, column: &crate::Column) -> Result<ArrayRef, TypeMismatch> {
+        let Fields { records, width, at } = texts.column;
+        if column.default.is_none() || self.keys.as_ref().is_none_or(|keys| at + keys.unseen < width) {
+            return texts.array_of(column);
+        }
+        let absent =
+            BooleanArray::from(Vec::from_iter((0..records.rows()).map(|row| is_absent(records.fields[row * width + at]))));
+        let defaults = column.missing(records.rows());
+        // A default that the caller computes has no values to mix in.
+        if *defaults.data_type() != column.ty {
+            return texts.array_of(column);
+        }
+        let values = texts.array_of(&crate::Column { nullable: true, ..column.clone() })?;
+        let mixed = crate::fitted(&defaults, values.data_type()).and_then(|defaults| zip(&absent, &defaults, &values));
+        check_nulls(mixed.map_err(|error| TypeMismatch { row: 0, what: error.to_string(), cause: Cause::Other })?, column)
     }
 
     /// Fails at a text cell that an inferred type would change.
@@ -288,37 +308,22 @@ impl Layout {
 
     /// Adds the next record; false if there is none that is whole.
     fn record(&self, parser: &mut Parser<'_>, records: &mut Records) -> Result<bool, BadRow> {
-        let trailing = usize::from(self.dialect.trailing_delimiter);
         loop {
             let (first, from) = (records.fields(), parser.at());
             match parser.read(records) {
                 Ok(true) => {}
                 Ok(false) => return Ok(false),
                 // The line may be longer than what is here.
-                Err(_) if !parser.skip_line() => return Ok(false),
+                Err(_) if !parser.skip_record() => return Ok(false),
                 Err(Flaw { line, what }) => {
                     let text = String::from_utf8_lossy(parser.text_from(from)).trim_end().to_owned();
                     return Err(BadRow { line, column: None, what, cause: Cause::Other, text });
                 }
             }
-            let found = records.fields() - first;
-            let (last, kind) = records.field(first + found - 1);
-            let empty = last.is_empty() && kind != Kind::Quoted;
-            // An empty line is a record of files with one column only, and so is one of blanks.
-            if found == 1 && self.width + trailing != 1 && kind != Kind::Quoted && is_blank(last) {
-                records.drop_record(first);
-                continue;
-            }
-            let problem = if found == self.width + 1 && empty {
-                records.drop_field();
-                None
-            } else if found < self.width && self.dialect.null_padding && trailing == 0 {
-                records.pad(self.width - found);
-                None
-            } else if found != self.width || trailing > 0 {
-                Some((Cause::ValueCount, self.wrong_width(records, first)))
-            } else {
-                None
+            let problem = match self.record_width().fit(records, first) {
+                Fit::Record => None,
+                Fit::Blank => continue,
+                Fit::Mismatch => Some((Cause::ValueCount, self.wrong_width(records, first))),
             };
             let quotes = || self.dialect.wary.then(|| self.check_quotes(records, first)).flatten();
             let problem = problem.or_else(|| quotes().map(|what| (Cause::Other, what)));
@@ -340,6 +345,11 @@ impl Layout {
         }
     }
 
+    fn record_width(&self) -> Width {
+        let trailing = if self.dialect.trailing_delimiter { Trailing::Required } else { Trailing::Allowed };
+        Width { fields: self.width, null_padding: self.dialect.null_padding, trailing }
+    }
+
     fn wrong_width(&self, records: &Records, first: usize) -> String {
         let found = records.fields() - first;
         let quote = |at| records.field(at).0.contains(&b'"');
@@ -358,7 +368,7 @@ impl Layout {
         } else {
             "; quote fields that contain the delimiter, use --null-padding to accept rows of any length, or --skip-bad-rows N to skip up to N rows"
         };
-        format!("{} expected, found {found}{way_out}", count(self.width))
+        self.record_width().mismatch(found) + way_out
     }
 
     /// What is wrong with a field that other programs would have written so only if quotes enclose it.
@@ -388,8 +398,4 @@ fn encloses(text: &[u8], rarely: bool) -> bool {
         }
     }
     !open && (!rarely || inner.is_empty() || inner.contains(&b'"'))
-}
-
-fn count(fields: usize) -> String {
-    if fields == 1 { "1 field".into() } else { format!("{fields} fields") }
 }

@@ -3,10 +3,11 @@
 use stoa_kernels::internal::bytes;
 
 use super::records::{Field, Kind, MAX_COLUMNS, Records, Syntax};
+use super::separators::Separators;
 
 /// What follows a field.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Next {
+pub(super) enum Next {
     Field,
     Record,
     /// The input ends before that is known.
@@ -20,8 +21,9 @@ enum Text {
     Unescaped { start: usize },
 }
 
-/// The scan of one record.
-pub(super) struct Scan<'a> {
+/// The scan of one record. Without `CUSTOM`, the checks for [`Separators`] are compiled out.
+pub(super) struct Scan<'a, const CUSTOM: bool> {
+    separators: Option<&'a Separators>,
     syntax: &'a Syntax,
     special: &'a [bool; 256],
     quick: bool,
@@ -40,10 +42,23 @@ pub(super) struct Scan<'a> {
     pub lines: u64,
 }
 
-impl<'a> Scan<'a> {
+impl<'a, const CUSTOM: bool> Scan<'a, CUSTOM> {
     /// The record at the beginning of `input`.
-    pub fn new(syntax: &'a Syntax, special: &'a [bool; 256], quick: bool, input: &'a [u8], over: bool) -> Scan<'a> {
-        Scan { syntax, special, quick, input, at: 0, stop: 0, end: 0, over, torn: false, lines: 1 }
+    pub fn new(
+        syntax: &'a Syntax,
+        special: &'a [bool; 256],
+        separators: Option<&'a Separators>,
+        quick: bool,
+        input: &'a [u8],
+        over: bool,
+    ) -> Self {
+        let (special, at) = separators.map_or((special, 0), |custom| (&custom.special, custom.first_field(input)));
+        Scan { separators, syntax, special, quick, input, at, stop: 0, end: 0, over, torn: false, lines: 1 }
+    }
+
+    /// The custom separator at an offset.
+    fn separator(&self, at: usize) -> Option<(usize, Next)> {
+        self.separators.filter(|_| CUSTOM)?.at_start(&self.input[at..], self.over)
     }
 
     /// Adds a record; false if it goes on behind the input.
@@ -54,7 +69,7 @@ impl<'a> Scan<'a> {
             return Err("the record is too long".into());
         }
         loop {
-            if self.quick {
+            if self.quick && !CUSTOM {
                 self.plain_fields(out, base);
             }
             if out.fields.len() - first >= MAX_COLUMNS {
@@ -67,7 +82,7 @@ impl<'a> Scan<'a> {
             let quoted = self.syntax.quote.filter(|quote| self.input.get(start) == Some(quote));
             let (next, text) = match quoted {
                 Some(quote) => self.quoted(quote, out)?,
-                None if self.syntax.bare_escape().is_some() => self.escaped(out)?,
+                None if CUSTOM || self.syntax.bare_escape().is_some() => self.escaped(out)?,
                 None => self.plain(),
             };
             if next == Next::Unknown {
@@ -89,7 +104,9 @@ impl<'a> Scan<'a> {
         }
         out.raw.try_reserve(self.stop).map_err(|_| "the record does not fit in memory")?;
         out.raw.extend_from_slice(&self.input[..self.stop]);
-        if self.torn {
+        if let Some(separators) = self.separators.filter(|_| CUSTOM) {
+            self.lines = separators.lines(&self.input[..self.stop]);
+        } else if self.torn {
             self.check_torn(out, first)?;
         }
         Ok(true)
@@ -148,7 +165,12 @@ impl<'a> Scan<'a> {
         loop {
             let rest = &self.input[self.at..];
             self.at += rest.iter().position(|byte| self.special[usize::from(*byte)]).unwrap_or(rest.len());
-            if self.syntax.keep_cr && self.input.get(self.at) == Some(&b'\r') {
+            if self.separator(self.at).is_some() {
+                break;
+            }
+            let is_data =
+                |byte: &u8| if CUSTOM { Some(*byte) != self.syntax.escape } else { self.syntax.keep_cr && *byte == b'\r' };
+            if self.input.get(self.at).is_some_and(is_data) {
                 self.at += 1;
                 continue;
             }
@@ -216,8 +238,11 @@ impl<'a> Scan<'a> {
         self.lines += line_breaks(&self.input[first..end]);
         self.torn |= self.syntax.escape.is_none() && self.input[end - 1] == b'\\';
         let rest = &self.input[self.at..];
-        let blanks = if self.syntax.delimiter == b' ' { 0 } else { blanks(rest) };
-        if rest.get(blanks).is_some_and(|byte| !self.special[usize::from(*byte)] || *byte == escape) {
+        let blanks = if self.syntax.delimiter == b' ' || CUSTOM { 0 } else { blanks(rest) };
+        let is_text = |byte: &u8| {
+            if CUSTOM { self.separator(self.at).is_none() } else { !self.special[usize::from(*byte)] || *byte == escape }
+        };
+        if rest.get(blanks).is_some_and(is_text) {
             return Err(self.advised(first, "text follows the closing quote of a field"));
         }
         self.at += blanks;
@@ -240,6 +265,7 @@ impl<'a> Scan<'a> {
             self.at += memchr::memchr2(b'\n', b'\r', rest).unwrap_or(rest.len());
         }
         let (ends, next) = match self.input.get(self.at) {
+            _ if let Some(separator) = self.separator(self.at) => separator,
             Some(byte) if *byte == self.syntax.delimiter => (1, Next::Field),
             Some(b'\r') => match self.input.get(self.at + 1) {
                 Some(b'\n') => (2, Next::Record),

@@ -1,6 +1,8 @@
 //! Files of JSON: objects in an array, or one after the other, each of which is a row.
 
+pub(crate) mod framing;
 mod objects;
+pub(crate) mod root;
 mod shape;
 
 use std::path::{Path, PathBuf};
@@ -9,7 +11,7 @@ use std::sync::Arc;
 use stoa_functions::internal::CastRules;
 use stoa_plan::DataType;
 
-use crate::delimited::{Cutter, Dialect, Kind, Layout, MAX_COLUMNS, Records, Sample, Types, Used, read};
+use crate::delimited::{Cutter, Dialect, Kind, Layout, MAX_COLUMNS, Records, Sample, Types, read};
 use crate::input::Text;
 use crate::many::Found;
 use crate::names::unique;
@@ -17,7 +19,7 @@ use crate::table::Known;
 use crate::{Error, Options, Result, Sink, Table, evidence};
 
 pub use self::objects::compact;
-pub(crate) use self::objects::{Keys, Objects};
+pub(crate) use self::objects::{Keys, Objects, is_absent};
 pub(crate) use self::shape::JsonShape;
 
 /// A file whose keys are known.
@@ -46,7 +48,7 @@ impl File {
                 Err(flaw) if keys.names.is_empty() => {
                     return Err(Error::content(path, format!("line {}: {}", flaw.line, flaw.what)));
                 }
-                Err(_) if objects.skip_line() => {}
+                Err(_) if objects.skip_record() => {}
                 Err(_) => break,
             }
         }
@@ -166,14 +168,7 @@ impl File {
         let mut layout = self.layout(table.clone(), tolerant);
         layout.dialect.forms.casts = casts;
         // Texts have no line breaks in JSON, so that objects end at the end of a line wherever each has its own.
-        let cutter = Cutter {
-            input: self.text.rest,
-            begun: self.text.head,
-            quote: None,
-            newline: b'\n',
-            used: Used::default(),
-            continues: false,
-        };
+        let cutter = Cutter { input: self.text.rest, begun: self.text.head, quote: None, newline: b'\n', continues: false };
         read(&self.path, cutter, layout, 1, threads, sink)
     }
 }

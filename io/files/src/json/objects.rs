@@ -3,10 +3,19 @@
 
 use std::collections::HashMap;
 
-use serde::de::IgnoredAny;
 use stoa_kernels::internal::bytes::{self, Chunk};
 
-use crate::delimited::{Field, Flaw, Kind, Records, line_breaks};
+use super::framing::{Arrays, Cursor, Framing, value_length};
+use crate::delimited::{Field, Flaw, Kind, Records};
+
+/// The fields for `null` and for a key that an object lacks. Both are empty, so the buffer that they name can tell them apart.
+const NULL: Field = Field { start: 0, end: 0, kind: Kind::Null, unescaped: false };
+const ABSENT: Field = Field { unescaped: true, ..NULL };
+
+/// Whether an object lacked the key of a field.
+pub(crate) fn is_absent(field: Field) -> bool {
+    field.kind == Kind::Null && field.unescaped
+}
 
 /// The columns of a file by their keys.
 #[derive(Clone, Debug, Default)]
@@ -19,6 +28,8 @@ pub(crate) struct Keys {
     pub strict: bool,
     /// Columns that have objects or lists, and keep all their values as JSON.
     pub nested: Vec<bool>,
+    /// So many of the last names come from the table, and not from the first objects.
+    pub unseen: usize,
 }
 
 impl Keys {
@@ -45,6 +56,7 @@ impl Keys {
     pub fn add_column(&mut self, name: &str) {
         if !self.names.iter().any(|key| key.trim().eq_ignore_ascii_case(name)) {
             self.add(&[name.to_owned()]);
+            self.unseen += 1;
         }
     }
 
@@ -60,11 +72,8 @@ impl Keys {
 
 /// Splits a text into objects, or a part of one that begins with an object.
 pub(crate) struct Objects<'a> {
-    text: &'a [u8],
-    /// Nothing comes after `text`.
-    over: bool,
-    at: usize,
-    line: u64,
+    framing: Framing<'a>,
+    cursor: Cursor,
 }
 
 /// What is found instead of a whole value.
@@ -104,32 +113,30 @@ enum Shape {
 impl<'a> Objects<'a> {
     /// Splits `text`, whose first line has the number 1.
     pub fn new(text: &'a [u8], over: bool) -> Objects<'a> {
-        Objects { text, over, at: 0, line: 1 }
+        Objects { framing: Framing { text, is_last: over, arrays: Arrays::All }, cursor: Cursor { line: 1, ..Cursor::default() } }
     }
 
     /// Where the next object begins, or what is in front of it.
     pub fn at(&self) -> usize {
-        self.at
+        self.cursor.at
     }
 
     /// Its line.
     pub fn line(&self) -> u64 {
-        self.line
+        self.cursor.line
     }
 
     /// What was split since a place.
     pub fn text_from(&self, from: usize) -> &'a [u8] {
-        &self.text[from..self.at]
+        &self.framing.text[from..self.cursor.at]
     }
 
-    /// Goes to the next line; false if there is no whole one.
-    pub fn skip_line(&mut self) -> bool {
-        match memchr::memchr(b'\n', &self.text[self.at..]) {
-            Some(length) => self.at += length + 1,
-            None if self.over && self.at < self.text.len() => self.at = self.text.len(),
-            None => return false,
-        }
-        self.line += 1;
+    /// Passes the record that has just failed; false if it is incomplete.
+    pub fn skip_record(&mut self) -> bool {
+        let start = self.begin();
+        let Some(length) = self.framing.malformed_length(start, &mut self.cursor.scope) else { return false };
+        let has_line_break = self.framing.text.get(start + length) == Some(&b'\n');
+        self.framing.advance(&mut self.cursor, start + length + usize::from(has_line_break));
         true
     }
 
@@ -160,8 +167,7 @@ impl<'a> Objects<'a> {
     /// Adds the next object to `out`, a field for each key; false if there is none that is whole.
     pub fn read(&mut self, keys: &Keys, out: &mut Records) -> Result<bool, Flaw> {
         let (base, unescaped, first) = (out.raw.len(), out.unescaped.len(), out.fields.len());
-        let null = Field { start: 0, end: 0, kind: Kind::Null, unescaped: false };
-        out.fields.resize(first + keys.names.len(), null);
+        out.fields.resize(first + keys.names.len(), ABSENT);
         let (mut expected, from) = (0, self.begin());
         let found = self.object(
             #[inline(always)]
@@ -184,7 +190,7 @@ impl<'a> Objects<'a> {
                 let text = &text[value.start..value.end];
                 let in_json = keys.nested.get(column).is_some_and(|nested| *nested);
                 out.fields[first + column] = match value.kind {
-                    Shape::Null => null,
+                    Shape::Null => NULL,
                     // With its quotes.
                     Shape::Text | Shape::Escaped if in_json => {
                         Field { start: place(value.start - 1), end: place(value.end + 1), kind: Kind::Quoted, unescaped: false }
@@ -205,7 +211,7 @@ impl<'a> Objects<'a> {
         );
         match found {
             Ok(Some(line)) => {
-                out.add(line, &self.text[from..self.at]);
+                out.add(line, self.text_from(from));
                 Ok(true)
             }
             incomplete => {
@@ -217,28 +223,24 @@ impl<'a> Objects<'a> {
     }
 
     /// Where the next object begins.
-    fn begin(&self) -> usize {
-        let between = |byte: &u8| byte.is_ascii_whitespace() || matches!(byte, b',' | b'[' | b']');
-        self.at + self.text[self.at..].iter().take_while(|byte| between(byte)).count()
+    #[inline]
+    fn begin(&mut self) -> usize {
+        self.framing.skip_separators(&mut self.cursor).unwrap_or(self.cursor.at)
     }
 
     /// Hands the keys and values of the next object to `each`, and goes behind it; its line, or none if there is no whole one.
     /// `each` returns the spelling that it expects of the next key, if any, which one comparison then finds.
     fn object<'k>(&mut self, mut each: impl FnMut(&'a [u8], Value, Value) -> Parsed<&'k [u8]>) -> Result<Option<u64>, Flaw> {
         let begin = self.begin();
-        self.line += self.text[self.at..begin].iter().filter(|byte| **byte == b'\n').count() as u64;
-        self.at = begin;
-        let scan = Scan { text: self.text };
-        match scan.object(begin, &mut each) {
+        let (text, line) = (self.framing.text, self.cursor.line);
+        match (Scan { text }).object(begin, &mut each) {
             Ok(end) => {
-                let line = self.line;
-                self.line += line_breaks(&self.text[begin..end]);
-                self.at = end;
+                self.framing.advance(&mut self.cursor, end);
                 Ok(Some(line))
             }
-            Err(Stop::End) if begin == self.text.len() || !self.over => Ok(None),
-            Err(Stop::End) => Err(Flaw { line: self.line, what: "incomplete JSON object".into() }),
-            Err(Stop::Wrong(what)) => Err(Flaw { line: self.line, what }),
+            Err(Stop::End) if begin == text.len() || !self.framing.is_last => Ok(None),
+            Err(Stop::End) => Err(Flaw { line, what: "incomplete JSON object".into() }),
+            Err(Stop::Wrong(what)) => Err(Flaw { line, what }),
         }
     }
 }
@@ -337,11 +339,9 @@ impl<'a> Scan<'a> {
     }
 
     fn nested(&self, start: usize) -> Parsed<Value> {
-        let mut values = serde_json::Deserializer::from_slice(&self.text[start..]).into_iter::<IgnoredAny>();
-        match values.next() {
-            Some(Ok(_)) => Ok(Value { start, end: start + values.byte_offset(), kind: Shape::Nested }),
-            Some(Err(error)) if !error.is_eof() => Err(Stop::Wrong(format!("invalid JSON: {error}"))),
-            _ => Err(Stop::End),
+        match value_length(&self.text[start..], false).ok_or(Stop::End)? {
+            Ok(length) => Ok(Value { start, end: start + length, kind: Shape::Nested }),
+            Err(reason) => Err(Stop::Wrong(format!("invalid JSON: {reason}"))),
         }
     }
 

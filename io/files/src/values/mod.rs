@@ -8,7 +8,7 @@ mod declined;
 mod forms;
 mod numbers;
 mod strings;
-mod temporal;
+pub(crate) mod temporal;
 mod years;
 
 use std::sync::Arc;
@@ -87,6 +87,15 @@ impl<'a> Column<'a> for &'a StringViewArray {
     }
 }
 
+/// Fails at the first NULL of a NOT NULL column.
+pub(crate) fn check_nulls(array: ArrayRef, column: &Target) -> Result<ArrayRef, TypeMismatch> {
+    if !column.nullable && array.null_count() > 0 {
+        let row = (0..array.len()).find(|row| array.is_null(*row)).unwrap_or(0);
+        return Err(TypeMismatch { row, what: "NULL in a NOT NULL column".into(), cause: Cause::NullValue });
+    }
+    Ok(array)
+}
+
 /// How texts become values.
 #[derive(Clone, Copy)]
 pub(crate) struct Texts<C> {
@@ -118,10 +127,7 @@ impl<'a, C: Column<'a>> Texts<C> {
             None if is_year(&column.ty, &column.sql_type) => self.years(column)?,
             None => self.array(&column.ty, column.is_instant()).or_else(|row| self.with_cast(row, column))?,
         };
-        if !column.nullable && array.null_count() > 0 {
-            let row = (0..array.len()).find(|row| array.is_null(*row)).unwrap_or(0);
-            return Err(TypeMismatch { row, what: "NULL in a NOT NULL column".into(), cause: Cause::NullValue });
-        }
+        let array = check_nulls(array, column)?;
         if let Some(limit) = column.max_length.filter(|_| column.ty == DataType::Utf8View)
             && let Some((row, length)) = self.too_long(limit)
         {

@@ -49,6 +49,18 @@ pub(super) fn stored_timestamp(text: &[u8], forms: &Forms, is_instant: bool, inf
     })
 }
 
+/// Whether a TIMESTAMP column drops the offset of one of these values, other than that of UTC.
+pub fn discards_offset(texts: &[Option<&[u8]>], casts: CastRules) -> bool {
+    // Most values need no second parse: they do not end with a sign and digits other than zeros.
+    let may_have_offset = |text: &[u8]| {
+        let time = text.get("YYYY-M-D H:M".len()..).unwrap_or_default();
+        let sign = time.iter().position(|byte| matches!(byte, b'+' | b'-'));
+        sign.is_some_and(|at| time[at..].iter().any(|byte| matches!(byte, b'1'..=b'9')))
+    };
+    casts.time_with_offset(0, SECOND) == casts.time_with_offset(0, 0)
+        && texts.iter().flatten().any(|text| may_have_offset(text) && timestamp(text, None).is_some_and(|clock| clock.zoned))
+}
+
 /// Whether MySQL may refuse a time or read it differently. Its two-digit years begin with 1970, not 1969.
 fn has_other_meaning(text: &[u8], clock: Clock, order: Option<DateOrder>) -> bool {
     match text {

@@ -1,29 +1,22 @@
-//! Decodes a text file in parallel. Workers decode blocks that start at guessed record boundaries. The caller takes them in order and
-//! decodes a block again if the guess was wrong, so the records never depend on the boundaries.
+//! Passes the records of a text file's [`Blocks`] to a sink, and keeps track of their position and their memory.
 
 use std::io::Read;
-use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::sync::mpsc::Receiver;
 
 use arrow::array::RecordBatch;
 use parking_lot::Mutex;
+use stoa_exec::Reservation;
+use stoa_files::internal::{self, Blocks, Carry, Document};
 
 use super::fields::Fields;
 use super::input::unreadable;
 use super::part::Part;
-use super::text::{Chunk, Cursor, MAX_RECORD, State, TextFormat};
+use super::text::{Chunk, Cursor, State, TextFormat, ignoring};
 use super::{Misfit, RecordSink};
 use crate::position::RecordPosition;
 use crate::{Error, Origin, Result};
 
-/// Bytes of a block. Unit tests use tiny blocks, so that boundaries fall everywhere.
-const BLOCK: usize = if cfg!(test) { 61 } else { 1 << 20 };
-
-struct Block {
-    text: Vec<u8>,
-    /// The guessed state at its start; `None` if it probably starts within a record.
-    start: Option<State>,
-    is_last: bool,
-}
+type Block = internal::Block<(State, Document)>;
 
 /// The first chunk of a text.
 struct Decoded {
@@ -31,8 +24,6 @@ struct Decoded {
     converted: (RecordBatch, Vec<Misfit>),
     end: Cursor,
 }
-
-type Pending = Receiver<Result<(Block, Option<Decoded>)>>;
 
 /// Leaves the caller's scheduler slot to the workers if it has to wait for them.
 fn receive<T>(channel: &Receiver<T>) -> Option<T> {
@@ -42,22 +33,15 @@ fn receive<T>(channel: &Receiver<T>) -> Option<T> {
     })
 }
 
-/// The part of the file that is in no block yet.
-struct Unread {
-    input: Box<dyn Read + Send>,
-    buffered: Vec<u8>,
-    start: Option<State>,
-    is_done: bool,
-}
-
 /// The position after the delivered records.
-#[derive(Default)]
 struct Delivered {
     next: RecordPosition,
-    /// The start of an incomplete record.
-    carried: Vec<u8>,
-    /// The length that `carried` must reach before the next attempt, which keeps the time for a long record linear.
-    needed: usize,
+    document: Document,
+    carried: Carry,
+    /// The blocks that are decoded ahead. Each is assumed to be like the last ordinary one.
+    blocks_ahead: usize,
+    ahead: Reservation,
+    current: Reservation,
 }
 
 /// A text file that is being decoded.
@@ -76,26 +60,31 @@ impl<'a, F: TextFormat> TextFile<'a, F> {
 
     /// Returns the position after the last complete record.
     pub fn read(&self, input: Box<dyn Read + Send>, threads: usize, sink: &mut dyn RecordSink) -> Result<RecordPosition> {
-        let from = self.part.from;
-        let next = if from.text == 0 { RecordPosition { state: self.format.start(), ..from } } else { from };
-        let mut delivered = Delivered { next, ..Delivered::default() };
-        let mut unread = Unread { input, buffered: vec![], start: None, is_done: false };
-        let first = self.next_block(&mut unread)?;
+        let (memory, mut next, ignored) = (&self.fields.memory, self.part.from, self.format.ignored_lines());
+        if next.lines < ignored {
+            next.state = ignoring(ignored - next.lines);
+        }
+        // Unit tests use tiny blocks, so that boundaries fall everywhere.
+        let size = if cfg!(test) { 61 } else { memory.block };
+        let mut blocks = Blocks::new(vec![], input, size, |text: &[u8]| self.format.boundary(text));
+        let (carried, ahead, current) = (blocks.carry(memory.max_record), memory.reserve(0)?, memory.reserve(0)?);
+        let mut delivered = Delivered { next, document: Document::default(), carried, blocks_ahead: 0, ahead, current };
+        let first = blocks.read().map_err(|error| unreadable(self.part.name, &error))?;
         if first.is_last {
             return self.deliver(first, None, &mut delivered, sink).map(|()| delivered.next);
         }
-        let (unread, task, workers) = (&Mutex::new(unread), &stoa_scheduler::Task::current(), threads.max(1));
+        let workers = threads.clamp(1, memory.max_threads());
+        delivered.blocks_ahead = workers + 1;
         std::thread::scope(|scope| {
-            let (queue, pending) = sync_channel::<Pending>(workers + 1);
-            for queue in std::iter::repeat_n(queue, workers) {
-                let worker = std::thread::Builder::new().spawn_scoped(scope, move || self.work(unread, &queue, task));
-                worker.map_err(|error| Error::Unavailable(format!("cannot start a thread: {error}")))?;
-            }
+            let decode = |block: &Block| block.start.map(|start| self.decode(&block.text, block.is_last, start));
+            let pending =
+                blocks.decode(vec![decode; workers], |work| std::thread::Builder::new().spawn_scoped(scope, work).map(drop));
+            let pending = pending.map_err(|error| Error::Unavailable(format!("cannot start a thread: {error}")))?;
             self.deliver(first, None, &mut delivered, sink)?;
             while let Some(result) = receive(&pending).and_then(|block| receive(&block)) {
-                let (block, decoded) = result?;
+                let (block, decoded) = result.map_err(|error| unreadable(self.part.name, &error))?;
                 let is_last = block.is_last;
-                self.deliver(block, decoded, &mut delivered, sink)?;
+                self.deliver(block, decoded.transpose()?, &mut delivered, sink)?;
                 if is_last {
                     return Ok(delivered.next);
                 }
@@ -104,79 +93,46 @@ impl<'a, F: TextFormat> TextFile<'a, F> {
         })
     }
 
-    /// Decodes blocks until the file ends or the caller has gone.
-    fn work(&self, unread: &Mutex<Unread>, queue: &SyncSender<Pending>, task: &stoa_scheduler::Task) {
-        loop {
-            let ((done, pending), mut unread) = (sync_channel(1), unread.lock());
-            if unread.is_done || queue.send(pending).is_err() {
-                return;
-            }
-            let block = self.next_block(&mut unread);
-            drop(unread);
-            let result = block.and_then(|block| {
-                let decoded = block.start.map(|state| task.run(|| self.decode(&block.text, block.is_last, state)));
-                Ok((block, decoded.transpose()?))
-            });
-            if done.send(result).is_err() {
-                return;
-            }
-        }
-    }
-
-    fn next_block(&self, unread: &mut Unread) -> Result<Block> {
-        let (mut text, start) = (std::mem::take(&mut unread.buffered), unread.start.take());
-        text.reserve(BLOCK);
-        unread.is_done = true;
-        let read =
-            (&mut unread.input).take(BLOCK as u64).read_to_end(&mut text).map_err(|error| unreadable(self.part.name, &error))?;
-        unread.is_done = read < BLOCK;
-        if !unread.is_done
-            && let Some((end, state)) = self.format.boundary(&text).filter(|(end, _)| text.len() - end < BLOCK)
-        {
-            (unread.buffered, unread.start) = (text.split_off(end), Some(state));
-        }
-        Ok(Block { text, start, is_last: unread.is_done })
-    }
-
-    fn decode(&self, text: &[u8], is_last: bool, state: State) -> Result<Decoded> {
+    fn decode(&self, text: &[u8], is_last: bool, (state, document): (State, Document)) -> Result<Decoded> {
         let mut chunk = self.spare.lock().pop().unwrap_or_default();
-        let mut end = Cursor { state, ..Cursor::default() };
+        let mut end = Cursor { state, document, ..Cursor::default() };
         self.format.split(self.fields, text, is_last && self.part.is_complete, &mut end, &mut chunk);
         Ok(Decoded { converted: chunk.convert(self.format, self.fields)?, chunk, end })
     }
 
     fn deliver(&self, block: Block, guess: Option<Decoded>, delivered: &mut Delivered, sink: &mut dyn RecordSink) -> Result<()> {
-        let Block { mut text, start, is_last } = block;
-        let mut guess = guess.filter(|_| delivered.carried.is_empty() && start == Some(delivered.next.state));
-        if !delivered.carried.is_empty() {
-            let full = |_| Error::Memory(format!("file '{}': a record does not fit in memory", self.part.name));
-            delivered.carried.try_reserve(text.len()).map_err(full)?;
-            delivered.carried.extend_from_slice(&text);
-            if delivered.carried.len() < delivered.needed && !is_last {
-                return Ok(());
-            }
-            text = std::mem::take(&mut delivered.carried);
-        }
+        let (name, memory, is_last) = (self.part.name, &self.fields.memory, block.is_last);
+        let mut guess =
+            guess.filter(|_| delivered.carried.is_empty() && block.start == Some((delivered.next.state, delivered.document)));
+        let full = |_| Error::Memory(format!("file '{name}': a record does not fit in memory"));
+        let Some(text) = delivered.carried.join(block).map_err(full)? else { return Ok(()) };
         let (mut at, mut has_more) = (0, true);
         while has_more {
             let Decoded { mut chunk, converted, end } = match guess.take() {
                 Some(decoded) => decoded,
-                None => self.decode(&text[at..], is_last, delivered.next.state)?,
+                None => self.decode(&text[at..], is_last, (delivered.next.state, delivered.document))?,
             };
-            has_more = chunk.is_full();
-            let (name, first) = (self.part.name, delivered.next.lines + 1);
-            chunk.deliver(converted, &|line| Origin::File { name: name.to_owned(), line: Some(first + line) }, sink)?;
-            self.spare.lock().push(chunk);
+            let (bytes, is_ordinary) = (text.len() + chunk.bytes(&converted.0), text.len() <= 2 * memory.block);
+            delivered.current.resize(bytes)?;
+            if is_ordinary && at == 0 {
+                delivered.ahead.resize(if is_last { 0 } else { delivered.blocks_ahead * bytes })?;
+            }
+            has_more = chunk.is_full(memory);
             let RecordPosition { text, lines, .. } = delivered.next;
+            chunk.deliver(
+                self.fields,
+                converted,
+                &|line| Origin::File { name: name.to_owned(), line: Some(lines + 1 + line) },
+                sink,
+            )?;
+            self.spare.lock().extend(is_ordinary.then_some(chunk));
             delivered.next = RecordPosition { text: text + end.at as u64, lines: lines + end.line, state: end.state };
-            at += end.at;
+            (delivered.document, at) = (end.document, at + end.at);
         }
-        text.drain(..at);
-        if text.len() > MAX_RECORD {
-            let reason = format!("the record at line {} is larger than {} MiB", delivered.next.lines + 1, MAX_RECORD >> 20);
-            return Err(unreadable(self.part.name, &reason));
+        if !delivered.carried.keep(text, at) {
+            let reason = memory.too_large(&format!("the record at line {}", delivered.next.lines + 1));
+            return Err(unreadable(name, &(reason + self.format.size_hint())));
         }
-        (delivered.needed, delivered.carried) = ((2 * text.len()).min(MAX_RECORD + 1), text);
-        Ok(())
+        Ok(delivered.current.resize(delivered.carried.capacity())?)
     }
 }

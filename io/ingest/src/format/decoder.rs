@@ -55,7 +55,7 @@ impl Decoder {
         cancel: &Cancel,
     ) -> Result<Decoder> {
         let fields = Fields::new(spec, CastDialect::default(), def, Memory::new(MemoryBudget::new(usize::MAX)))?;
-        Decoder::of_fields(spec, fields, source, access, cancel)
+        Decoder::of_fields(spec, &[], fields, source, access, cancel)
     }
 
     pub(crate) fn of_task(
@@ -65,7 +65,7 @@ impl Decoder {
         ctx: &stoa_exec::QueryContext,
     ) -> Result<Decoder> {
         let fields = Fields::new(&task.format, task.dialect, def, Memory::new(ctx.memory.clone()))?;
-        Decoder::of_fields(&task.format, fields, &task.source, access, &Cancel(ctx.cancel.flag().clone()))
+        Decoder::of_fields(&task.format, &task.root, fields, &task.source, access, &Cancel(ctx.cancel.flag().clone()))
     }
 
     /// Reports a missing member as a [`Misfit`] without a reason instead of rejecting its record, which may not need it.
@@ -87,11 +87,12 @@ impl Decoder {
 
     /// The warnings about what was decoded so far.
     pub(crate) fn notices(&self) -> Vec<String> {
-        vec![]
+        self.fields.notices.texts()
     }
 
-    fn of_fields(
+    pub(super) fn of_fields(
         spec: &FormatSpec,
+        root: &[String],
         fields: Fields,
         source: &SourceSpec,
         access: &SourceAccess,
@@ -102,7 +103,7 @@ impl Decoder {
         }
         let format = match &spec.format {
             RecordFormat::Csv(options) => Format::Csv(Box::new(Csv::new(options, fields.targets.len())?)),
-            RecordFormat::Json => Format::Json(Json::new(&fields)),
+            RecordFormat::Json => Format::Json(Json::new(&fields, root)),
             RecordFormat::Parquet if source.kind == SourceKind::Kafka => return Err(parquet_messages()),
             RecordFormat::Parquet => Format::Parquet,
             RecordFormat::Avro { registry, schema } => {
@@ -153,7 +154,13 @@ impl Decoder {
     fn part<'a>(&self, input: &FileInput, slice: &'a FileSlice, threads: usize) -> Result<Part<'a>> {
         let FileSlice { file, start, is_complete, .. } = slice;
         let after_prefix = |is_complete| {
-            let prefix = Part { name: &file.name, from: RecordPosition::default(), size: start.prefix.bytes, is_complete };
+            let prefix = Part {
+                name: &file.name,
+                from: RecordPosition::default(),
+                size: start.prefix.bytes,
+                is_complete,
+                is_prefix: true,
+            };
             self.decode(input, prefix, threads, &mut Discard).map(|stop| stop.map(|stop| stop.next))
         };
         let from = match start.resume {
@@ -164,22 +171,29 @@ impl Decoder {
             Resume::AfterSkipped if let Some(at) = after_prefix(false)? => at,
             Resume::AfterSkipped | Resume::AfterLoaded => after_prefix(true)?.unwrap_or_default(),
         };
-        Ok(Part { name: &file.name, from, size: file.size, is_complete: *is_complete })
+        Ok(Part { name: &file.name, from, size: file.size, is_complete: *is_complete, is_prefix: false })
     }
 
     /// `None` if the file can only be read when it is complete.
     fn decode(&self, input: &FileInput, part: Part<'_>, threads: usize, sink: &mut dyn RecordSink) -> Result<Option<Stop>> {
-        let (fields, name) = (&self.fields, part.name);
+        let (fields, name) = (&*self.fields.for_file(part.name), part.name);
+        let _request = fields.memory.reserve(part.size.min(fields.memory.request()) as usize)?;
         let open = |options| part.open_text(input, &options).map_err(|error| unreadable(name, &error));
         let after_records = |lines| Stop { bytes: part.size, next: RecordPosition { lines, ..RecordPosition::default() } };
         Ok(Some(match &self.format {
             _ if part.size == 0 => after_records(0),
             Format::Csv(csv) => {
                 let Some(OpenText { head, text, storage }) = open(csv.options(&self.cancel))? else { return Ok(None) };
-                let head = if part.is_complete { &head } else { csv.whole_lines(&head) };
-                let csv = csv.for_file(fields, head).map_err(|reason| unreadable(name, &reason))?;
+                // A skipped prefix may be too short to show the format of its file.
+                let whole = Part { size: input.size(), ..part };
+                let longer = (!part.is_complete && part.is_prefix).then(|| whole.open_text(input, &csv.options(&self.cancel)));
+                let head = longer.and_then(|open| open.ok()?).map_or(head, |open| open.head);
+                let detected = csv.for_file(fields, &head, part).map_err(|reason| unreadable(name, &reason))?;
+                let Some(csv) = detected else { return Ok(None) };
+                let text = csv.without_padding(fields, OpenText { head, text, storage }, part.is_complete);
                 part.stop(storage, TextFile::new(&csv, fields, part).read(text, threads, sink)?)
             }
+            Format::Json(json) if json.has_root() && !part.is_complete => return Ok(None),
             Format::Json(json) => {
                 let options = Options { cancel: self.cancel.clone(), ..Options::default() };
                 let Some(OpenText { text, storage, .. }) = open(options)? else { return Ok(None) };

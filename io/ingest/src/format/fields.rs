@@ -1,5 +1,6 @@
 //! The fields that a decoder produces: their types, their defaults, and conversions that fail row by row.
 
+use std::borrow::Cow;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -8,21 +9,23 @@ use arrow::compute::{concat, interleave};
 use arrow::datatypes::{DataType as Arrow, Field, Schema, SchemaRef};
 use arrow::error::ArrowError;
 use stoa_columnstore::TableDef;
-use stoa_files::Column;
 use stoa_files::decode::{Encoding, UTF_8};
-use stoa_files::internal::assign_texts;
+use stoa_files::internal::{assign_texts, discards_offset, name_position};
+use stoa_files::{Column, Files, Options, Table, fitted};
 use stoa_functions::Zone;
 use stoa_functions::internal::{CastDialect, CastRules};
 use stoa_plan::DataType;
 
 use super::Misfit;
 use super::memory::Memory;
+use super::notices::Notices;
 use crate::{Error, FieldSpec, FormatSpec, Result};
 
 /// Values, or the reason why one of them does not fit.
 pub(super) type Converted = std::result::Result<ArrayRef, String>;
 
 /// What happens if a record lacks a field.
+#[derive(Clone)]
 pub(super) enum IfAbsent {
     Reject,
     Null,
@@ -30,9 +33,12 @@ pub(super) enum IfAbsent {
     Value(ArrayRef),
     /// The transform evaluates the column's default.
     Computed,
+    /// The value of its `key=value` folder does not fit, for this reason.
+    Misfit(String),
 }
 
 /// The column or variable that receives a field.
+#[derive(Clone)]
 pub(super) struct Target {
     /// Without NOT NULL and without a maximum length.
     pub column: Column,
@@ -40,6 +46,8 @@ pub(super) struct Target {
     pub is_variable: bool,
     pub path: Vec<String>,
     pub if_absent: IfAbsent,
+    /// `if_absent` comes from a `key=value` folder.
+    pub has_folder: bool,
 }
 
 impl Target {
@@ -56,7 +64,8 @@ impl Target {
         };
         let default = column.default.take();
         let path = if implicit { vec![column.name.clone()] } else { spec.path.clone() };
-        let mut target = Target { column, ty, is_variable: spec.column.is_none(), path, if_absent: IfAbsent::Null };
+        let mut target =
+            Target { column, ty, is_variable: spec.column.is_none(), path, if_absent: IfAbsent::Null, has_folder: false };
         let invalid = |reason: String| Error::Invalid(format!("invalid DEFAULT for '{}': {reason}", spec.name));
         target.if_absent = match (&spec.default, default) {
             (Some(Some(text)), _) => {
@@ -69,6 +78,23 @@ impl Target {
             _ => IfAbsent::Null,
         };
         Ok(target)
+    }
+
+    /// Its name without the `@` of a variable.
+    pub fn name(&self) -> &str {
+        if self.is_variable { self.column.name.trim_start_matches('@') } else { &self.column.name }
+    }
+
+    /// Converts the value of a folder as COPY does.
+    fn folder_value(&self, value: &ArrayRef, casts: CastRules) -> Converted {
+        let table = Table { columns: vec![self.column.clone()], ..Table::default() };
+        let mut table = table.with_cast_folders(vec![(self.column.name.clone(), value.clone())], casts).map_err(reason)?;
+        fitted(&table.columns.remove(0).default.unwrap_or_else(|| value.clone()), &self.column.ty).map_err(reason)
+    }
+
+    /// Whether it drops the time zone offset of one of these values.
+    pub fn discards_offset(&self, texts: &[Option<&[u8]>], casts: CastRules) -> bool {
+        self.ty == DataType::Timestamp && discards_offset(texts, casts)
     }
 
     /// Whether it is the unnamed variable, which nothing can read.
@@ -120,13 +146,17 @@ pub(super) fn failed(error: ArrowError) -> Error {
 }
 
 /// All fields of a record.
+#[derive(Clone)]
 pub(super) struct Fields {
+    /// The name of the table.
+    pub table: String,
     pub targets: Vec<Target>,
     pub schema: SchemaRef,
     /// See [`FormatSpec::implicit`].
     pub implicit: bool,
     pub casts: CastRules,
     pub memory: Memory,
+    pub notices: Notices,
 }
 
 impl Fields {
@@ -138,7 +168,31 @@ impl Fields {
         let targets = targets.collect::<Result<Vec<_>>>()?;
         let fields: Vec<_> =
             targets.iter().map(|target| Field::new(&target.column.name, target.column.ty.clone(), true)).collect();
-        Ok(Fields { targets, schema: Arc::new(Schema::new(fields)), implicit: spec.implicit, casts, memory })
+        Ok(Fields {
+            table: table.name,
+            targets,
+            schema: Arc::new(Schema::new(fields)),
+            implicit: spec.implicit,
+            casts,
+            memory,
+            notices: Notices::default(),
+        })
+    }
+
+    /// The fields of a file, whose `key=value` folders supply those that its records lack.
+    pub fn for_file(&self, name: &str) -> Cow<'_, Fields> {
+        let folders = Files::constants(&[name.into()], &Options::default()).remove(0).1;
+        let mut fields = Cow::Borrowed(self);
+        for (at, target) in self.targets.iter().enumerate().filter(|(_, target)| target.path.len() <= 1) {
+            let key = target.path.first().map_or(target.name(), String::as_str);
+            if let Some(found) = name_position(folders.iter().map(|(key, _)| key), key) {
+                let (own, value) = (&mut fields.to_mut().targets[at], target.folder_value(&folders[found].1, self.casts));
+                own.if_absent =
+                    value.map_or_else(|reason| IfAbsent::Misfit(format!("folder '{key}=': {reason}")), IfAbsent::Value);
+                own.has_folder = true;
+            }
+        }
+        fields
     }
 }
 
@@ -172,6 +226,9 @@ impl<'a> BatchBuilder<'a> {
             }
             IfAbsent::Computed => {
                 self.misfits.extend(absent.iter().map(|row| Misfit { row: *row, field, reason: String::new() }));
+            }
+            IfAbsent::Misfit(reason) => {
+                self.misfits.extend(absent.iter().map(|row| Misfit { row: *row, field, reason: reason.clone() }));
             }
             _ => {}
         }

@@ -7,12 +7,14 @@ use arrow::compute::{cast, take};
 use arrow::datatypes::{DataType as Arrow, Field};
 use arrow::error::ArrowError;
 use stoa_files::decode::TypedColumn;
+use stoa_files::internal::name_position;
 use stoa_files::{fitted, taken};
 use stoa_functions::internal::{CastRules, detached};
 use stoa_plan::DataType;
 
 use super::avro::unions;
 use super::fields::{BatchBuilder, Converted, Fields, Target, failed, reason, retain};
+use super::memory::excerpt;
 use super::sink::deliver;
 use super::{Locate, NO_MATCHING_FIELD, RecordSink};
 use crate::{RejectKind, Rejected, Result};
@@ -20,17 +22,39 @@ use crate::{RejectKind, Rejected, Result};
 /// A row as a JSON object, or nothing if a value has no JSON form.
 pub(crate) fn row_json(batch: &RecordBatch, row: usize) -> Vec<u8> {
     let record: ArrayRef = Arc::new(StructArray::from(batch.slice(row, 1)));
-    taken(&record).map(|json| json.as_string_view().value(0).as_bytes().to_vec()).unwrap_or_default()
+    taken(&record).map(|json| excerpt(json.as_string_view().value(0).as_bytes())).unwrap_or_default()
 }
 
 /// The position of a name. An exact match takes precedence over one in another case.
-fn position<'a>(mut names: impl Iterator<Item = &'a String> + Clone, wanted: &str) -> Option<usize> {
-    names.clone().position(|name| name == wanted).or_else(|| names.position(|name| name.trim().eq_ignore_ascii_case(wanted)))
+fn position<'a>(names: impl Iterator<Item = &'a String> + Clone, wanted: &str) -> Option<usize> {
+    names.clone().position(|name| name == wanted).or_else(|| name_position(names, wanted))
 }
 
 /// The column in which the path of a field starts.
 pub(super) fn root(columns: &[TypedColumn], target: &Target) -> Option<usize> {
     position(columns.iter().map(|column| column.field().name()), target.path.first()?)
+}
+
+/// Reports the columns that no field takes, unless a field list chose the fields.
+pub(super) fn report_unmapped(columns: &[TypedColumn], fields: &Fields) {
+    if fields.implicit {
+        let roots = Vec::from_iter(fields.targets.iter().filter_map(|target| root(columns, target)));
+        let unmapped = (0..columns.len()).filter(|at| !roots.is_empty() && !roots.contains(at));
+        unmapped.for_each(|at| fields.notices.unmapped(columns[at].field().name()));
+    }
+}
+
+/// Reports strings whose time zone offsets their column drops.
+fn report_offsets(values: &ArrayRef, target: &Target, fields: &Fields) {
+    let is_string = matches!(values.data_type(), Arrow::Utf8 | Arrow::LargeUtf8 | Arrow::Utf8View | Arrow::Dictionary(..));
+    if is_string
+        && target.ty == DataType::Timestamp
+        && let Ok(texts) = cast(values, &Arrow::Utf8View)
+        && target
+            .discards_offset(&Vec::from_iter(texts.as_string_view().iter().map(|text| text.map(str::as_bytes))), fields.casts)
+    {
+        fields.notices.discarded_offset(&target.column.name);
+    }
 }
 
 /// The values at a path.
@@ -140,6 +164,7 @@ impl Mapper<'_> {
     pub fn map(&mut self, columns: &[TypedColumn], batch: &RecordBatch, locate: Locate<'_>) -> Result<()> {
         let (fields, rows) = (self.fields, batch.num_rows());
         let mut builder = BatchBuilder::new(fields, rows);
+        report_unmapped(columns, fields);
         // The rows to reject, each with the first field that it lacks.
         let mut missing: Vec<(usize, Option<&Target>)> = vec![];
         if fields.implicit && fields.targets.iter().all(|target| root(columns, target).is_none()) {
@@ -148,6 +173,7 @@ impl Mapper<'_> {
         let mut keep = vec![missing.is_empty(); rows];
         for target in &fields.targets {
             let Found { column, values, absent } = Found::at_path(columns, batch, target).map_err(failed)?;
+            report_offsets(&values, target, fields);
             builder.push(&|rows| convert(&column, &values.slice(rows.start, rows.len()), target, fields.casts), &absent)?;
             if target.is_required() {
                 missing.extend(absent.into_iter().filter(|row| std::mem::take(&mut keep[*row])).map(|row| (row, Some(target))));

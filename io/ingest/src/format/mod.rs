@@ -9,6 +9,7 @@ mod input;
 mod json;
 mod mapping;
 mod memory;
+mod notices;
 mod parquet;
 mod part;
 mod sink;

@@ -7,7 +7,7 @@ use stoa_files::decode::{ParquetFile, TypedColumn};
 use stoa_files::{BadRow, Place, Sink};
 
 use super::input::unreadable;
-use super::mapping::{Mapper, root};
+use super::mapping::{Mapper, report_unmapped, root};
 use super::{FileInput, NO_MATCHING_FIELD, row_json};
 use crate::{Error, Origin, RejectKind, Rejected, Result};
 
@@ -25,6 +25,7 @@ pub(super) fn read(input: FileInput, name: &str, threads: usize, mapper: Mapper<
         let rejected = Rejected { origin, kind: RejectKind::Parser, column, reason: target.missing(), bytes: vec![] };
         return Err(Error::Record(Box::new(rejected)));
     }
+    report_unmapped(&columns, fields);
     if fields.targets.iter().all(|target| !target.path.is_empty()) {
         columns =
             columns.into_iter().enumerate().filter(|(at, _)| roots.contains(&Some(*at))).map(|(_, column)| column).collect();

@@ -6,11 +6,11 @@ use stoa_files::Options;
 use stoa_files::internal::{TextStorage, is_compressed, open_text};
 
 use super::FileInput;
-use crate::position::{RecordPosition, Stop};
+use crate::position::{RecordPosition, State, Stop};
 use crate::sequential::Sequential;
 
 /// The longest CSV header.
-const HEAD_BYTES: u64 = 256 << 10;
+pub(super) const HEAD_BYTES: u64 = 256 << 10;
 
 /// The records of a file between a position and a size.
 #[derive(Clone, Copy)]
@@ -20,6 +20,8 @@ pub(super) struct Part<'a> {
     pub size: u64,
     /// Its end also ends a record.
     pub is_complete: bool,
+    /// It is only read to find the position after it.
+    pub is_prefix: bool,
 }
 
 pub(super) struct OpenText {
@@ -63,6 +65,8 @@ impl Part<'_> {
     pub fn stop(&self, storage: TextStorage, next: RecordPosition) -> Stop {
         let bytes = match storage {
             _ if self.is_complete => self.size,
+            // If the file ends here, the open array is an error.
+            TextStorage::Plain(mark) if next.state == State::InArray => next.text.saturating_add(mark).min(self.size - 1),
             TextStorage::Plain(mark) => next.text.saturating_add(mark).min(self.size),
             // The offset is unknown, so the file is read once more when it is complete.
             TextStorage::Encoded | TextStorage::Compressed => self.size.saturating_sub(1),

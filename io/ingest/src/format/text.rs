@@ -2,20 +2,18 @@
 
 use arrow::array::RecordBatch;
 use stoa_files::decode::{Encoding, Kind, Records, UTF_8};
-use stoa_files::internal::{is_year, year_text};
+use stoa_files::internal::{Document, is_year, year_text};
 
 use super::fields::{BatchBuilder, Fields, Target};
+use super::memory::{Memory, excerpt};
+use super::notices::MAX_UNMAPPED;
 use super::sink::deliver;
 use super::{Messages, Misfit, RecordSink};
 pub(super) use crate::position::State;
 use crate::{Origin, RejectKind, Rejected, Result};
 
-/// Limits of a chunk. Absent fields take memory too, so the size of the text is no bound.
-const MAX_CELLS: usize = 1 << 20;
-const MAX_MALFORMED: usize = 1 << 14;
-const MAX_BYTES: usize = 4 << 20;
-/// The size of one record in a file.
-pub(super) const MAX_RECORD: usize = 256 << 20;
+/// A malformed record takes the memory of about so many cells.
+const MALFORMED_CELLS: usize = 64;
 
 /// A position between two records.
 #[derive(Clone, Copy, Debug, Default)]
@@ -24,18 +22,25 @@ pub(super) struct Cursor {
     /// The lines before it.
     pub line: u64,
     pub state: State,
+    /// With ROOT, the enclosing JSON document. A slice never ends within one.
+    pub document: Document,
 }
 
 /// A format of text.
 pub(super) trait TextFormat: Sync {
-    /// The state at the start of a file or message.
-    fn start(&self) -> State;
+    /// The lines before the records of a file or message.
+    fn ignored_lines(&self) -> u64 {
+        0
+    }
 
     /// Adds records until the chunk is full or no complete one is left. `is_last`: nothing follows `text`.
     fn split(&self, fields: &Fields, text: &[u8], is_last: bool, cursor: &mut Cursor, chunk: &mut Chunk);
 
     /// A likely record boundary near the end of a block, and the likely state there. A wrong guess only costs time.
-    fn boundary(&self, block: &[u8]) -> Option<(usize, State)>;
+    fn boundary(&self, block: &[u8]) -> Option<(usize, (State, Document))>;
+
+    /// Advice about a record that is too large.
+    fn size_hint(&self) -> &'static str;
 
     /// The cell of each record that holds a field.
     fn cell(&self, field: usize) -> Option<usize>;
@@ -47,6 +52,10 @@ pub(super) trait TextFormat: Sync {
     fn is_null(&self, _target: &Target, _text: &[u8]) -> bool {
         false
     }
+}
+
+pub(super) fn ignoring(lines: u64) -> State {
+    if lines == 0 { State::Records } else { State::Ignoring(lines) }
 }
 
 struct Malformed {
@@ -66,11 +75,30 @@ pub(super) struct Chunk {
     malformed: Vec<Malformed>,
     /// The rows before the first malformed record.
     before: Option<usize>,
+    /// Warnings wait here, because a chunk that starts at a wrong guess is dropped: unmapped names, and fields that lost offsets.
+    unmapped: Vec<String>,
+    lost_offsets: Vec<usize>,
 }
 
 impl Chunk {
-    pub fn is_full(&self) -> bool {
-        self.records.fields() >= MAX_CELLS || self.malformed.len() >= MAX_MALFORMED || self.records.raw.len() >= MAX_BYTES
+    #[inline]
+    pub fn is_full(&self, memory: &Memory) -> bool {
+        self.records.fields() + MALFORMED_CELLS * self.malformed.len() >= memory.max_cells
+            || self.records.raw.len() >= 2 * memory.block
+    }
+
+    /// The memory of the chunk and of its converted rows.
+    pub fn bytes(&self, converted: &RecordBatch) -> usize {
+        let Records { raw, unescaped, fields, .. } = &self.records;
+        let malformed = self.malformed.iter().map(|record| size_of::<Malformed>() + record.bytes.len() + record.reason.len());
+        raw.len() + unescaped.len() + size_of_val(&fields[..]) + malformed.sum::<usize>() + stoa_exec::row_bytes(converted)
+    }
+
+    /// Notes a member that no field takes.
+    pub fn set_unmapped(&mut self, name: &str) {
+        if self.unmapped.len() < MAX_UNMAPPED && !self.unmapped.iter().any(|known| known == name) {
+            self.unmapped.push(name.to_owned());
+        }
     }
 
     /// Notes that the record which is being added lacks a field.
@@ -83,7 +111,7 @@ impl Chunk {
 
     pub fn reject(&mut self, position: u64, column: Option<String>, reason: String, bytes: &[u8]) {
         self.before.get_or_insert(self.records.rows());
-        self.malformed.push(Malformed { position, column, reason, bytes: bytes.to_vec() });
+        self.malformed.push(Malformed { position, column, reason, bytes: excerpt(bytes) });
     }
 
     pub fn clear(&mut self) {
@@ -94,7 +122,7 @@ impl Chunk {
     }
 
     /// Parses the cells as the types of the fields.
-    pub fn convert(&self, format: &impl TextFormat, fields: &Fields) -> Result<(RecordBatch, Vec<Misfit>)> {
+    pub fn convert(&mut self, format: &impl TextFormat, fields: &Fields) -> Result<(RecordBatch, Vec<Misfit>)> {
         let rows = self.records.rows();
         let width = self.records.fields() / rows.max(1);
         let (mut batch, mut texts) = (BatchBuilder::new(fields, rows), Vec::<Option<&[u8]>>::with_capacity(rows));
@@ -110,6 +138,7 @@ impl Chunk {
                         *text = text.map(|text| year_text(text, is_quoted));
                     }
                 }
+                self.lost_offsets.extend(target.discards_offset(&texts, fields.casts).then_some(field));
                 self.absent.get(field).map(Vec::as_slice).unwrap_or_default()
             } else {
                 all_rows = (0..rows).collect();
@@ -123,15 +152,18 @@ impl Chunk {
     /// Passes on the result of [`Chunk::convert`] and empties the chunk. `origin` locates a line as the [`Cursor`] counts it.
     pub fn deliver(
         &mut self,
+        fields: &Fields,
         converted: (RecordBatch, Vec<Misfit>),
         origin: &(dyn Fn(u64) -> Origin + Sync),
         sink: &mut dyn RecordSink,
     ) -> Result<()> {
+        self.unmapped.drain(..).for_each(|name| fields.notices.unmapped(&name));
+        self.lost_offsets.drain(..).for_each(|field| fields.notices.discarded_offset(&fields.targets[field].column.name));
         let records = &self.records;
         let malformed = self.malformed.drain(..).map(|Malformed { position, column, reason, bytes }| {
             Ok(Rejected { origin: origin(position), kind: RejectKind::Parser, column, reason, bytes })
         });
-        let locate = |row| Ok((origin(records.line(row)), records.text(row).to_vec()));
+        let locate = |row| Ok((origin(records.line(row)), excerpt(records.text(row))));
         deliver(converted, self.before.unwrap_or(records.rows()), malformed, &locate, sink)?;
         self.clear();
         Ok(())
@@ -152,12 +184,14 @@ pub(super) fn read_messages(
             Origin::Message { partition: messages.partition, offset }
         };
         let converted = chunk.convert(format, fields)?;
-        chunk.deliver(converted, &origin, sink)
+        // The broker limits the size of a message, and a large one must not wait for memory forever.
+        let _held = fields.memory.reserve(chunk.bytes(&converted.0).min(fields.memory.max_record))?;
+        chunk.deliver(fields, converted, &origin, sink)
     };
     // Lines are numbered through all messages, and no two messages share a number.
     let (mut chunk, mut first_lines, mut cursor) = (Chunk::default(), vec![], Cursor::default());
     for (_, range) in &messages.entries {
-        cursor = Cursor { at: 0, line: cursor.line + 1, state: format.start() };
+        cursor = Cursor { at: 0, line: cursor.line + 1, state: ignoring(format.ignored_lines()), ..Cursor::default() };
         first_lines.push(cursor.line);
         let message = &messages.bytes[range.clone()];
         let marked = Encoding::for_bom(message).filter(|(marked, _)| encoding.is_none_or(|given| given == *marked));
@@ -173,7 +207,7 @@ pub(super) fn read_messages(
         };
         loop {
             format.split(fields, text, true, &mut cursor, &mut chunk);
-            if !chunk.is_full() {
+            if !chunk.is_full(&fields.memory) {
                 break;
             }
             flush(&mut chunk, &first_lines)?;

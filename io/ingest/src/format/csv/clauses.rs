@@ -85,7 +85,7 @@ impl Clauses {
         self.terminator().strip_prefix(self.delimiter()).is_some_and(is_line_break)
     }
 
-    /// Whether the separators are beyond the splitter of COPY.
+    /// Whether the separators are other than one byte and a line break.
     pub fn has_custom_separators(&self) -> bool {
         let has_lines = is_line_break(self.terminator()) || self.has_trailing_delimiter();
         !has_lines || self.delimiter().len() > 1 || is_line_break(self.delimiter()) || !self.prefix.is_empty()

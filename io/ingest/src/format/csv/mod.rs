@@ -1,25 +1,22 @@
-//! Delimited text. The start of a file decides what the statement leaves open: tabs or commas, the line break and the header.
+//! Delimited text. The clauses and their MySQL defaults configure the splitter of COPY, and bad records are rejected one by one.
 
 mod clauses;
+mod file;
 mod header;
-mod separators;
-
-use std::cmp::Ordering;
 
 use arrow::datatypes::DataType as Arrow;
 use memchr::{memchr, memchr3, memmem, memrchr2};
-use stoa_files::decode::{Encoding, Kind, Records, Splitter, Syntax, UTF_8, end_of_records, is_blank, line_end};
+use stoa_files::decode::{Encoding, Records, Splitter, Syntax, UTF_8, end_of_records, line_end};
+use stoa_files::internal::{Document, Fit, Separators, Trailing, Width};
 use stoa_files::{Cancel, Options};
 use stoa_plan::DataType;
 
 use self::clauses::Clauses;
-use self::separators::Scan;
 use super::fields::{Fields, Target};
-use super::text::{Chunk, Cursor, MAX_RECORD, State, TextFormat};
+use super::memory::excerpt;
+use super::text::{Chunk, Cursor, State, TextFormat, ignoring};
 use crate::Result;
 
-/// The bytes at the start of a file that decide between tabs and commas.
-const SAMPLE_BYTES: usize = 16 << 10;
 const CONTINUED: &str = "this text continues a line that was already processed, because the file was closed and ended with it";
 
 /// The position after a record; `None` if it is incomplete, or the reason why it is malformed.
@@ -30,16 +27,21 @@ type Split = std::result::Result<Option<Cursor>, String>;
 struct Dialect {
     full: Syntax,
     plain: Syntax,
+    /// For custom separators, and for records with line breaks other than the terminator.
+    separators: Separators,
 }
 
 impl Dialect {
-    fn new(full: Syntax) -> Dialect {
+    fn new(full: Syntax, clauses: &Clauses) -> Dialect {
+        let delimiter = clauses.delimiter.as_deref().unwrap_or(std::slice::from_ref(&full.delimiter));
+        let line_break = if clauses.has_custom_separators() { clauses.terminator() } else { b"\n" };
+        let separators = Separators::new(&full, delimiter, clauses.terminator(), &clauses.prefix, line_break);
         let nulls = full.nulls.iter().filter(|null| null.is_empty()).cloned().collect();
-        Dialect { plain: Syntax { escape: None, nulls, ..full.clone() }, full }
+        Dialect { plain: Syntax { escape: None, nulls, ..full.clone() }, full, separators }
     }
 
     fn splitter<'a>(&'a self, text: &'a [u8], is_last: bool) -> Splitter<'a> {
-        let Dialect { full, plain } = self;
+        let Dialect { full, plain, .. } = self;
         let mut special = full.escape.into_iter().chain([b'\\']).chain(full.keep_cr.then_some(b'\r'));
         let has_marker = |null: &Vec<u8>| null.first().is_some_and(|first| *first != b'\\') && memmem::find(text, null).is_some();
         let needs_full = special.any(|byte| memchr(byte, text).is_some()) || full.nulls.iter().any(has_marker);
@@ -55,25 +57,30 @@ pub(super) struct Csv {
     /// Without FIELDS TERMINATED BY, the alternative to tabs.
     commas: Option<Dialect>,
     has_custom_separators: bool,
-    has_trailing_delimiter: bool,
     /// Other line breaks than the terminator are data. A terminator of LF includes CRLF.
     has_strict_lines: bool,
     /// The cells of a record, and the one of each field.
-    width: usize,
+    width: Width,
     cells: Vec<Option<usize>>,
+    /// Lines precede the header.
+    has_titles: bool,
 }
 
 impl Csv {
     pub fn new(options: &[(String, String)], fields: usize) -> Result<Csv> {
         let clauses = Clauses::parse(options)?;
         let width = clauses.positional_fields.map_or(fields, |count| count.get().min(fields));
+        let has_custom_separators = clauses.has_custom_separators();
+        let trailing =
+            if clauses.has_trailing_delimiter() && !has_custom_separators { Trailing::Terminator } else { Trailing::Allowed };
+        let is_open = clauses.delimiter.is_none() && width > 1 && !has_custom_separators;
         Ok(Csv {
-            dialect: Dialect::new(clauses.syntax()),
-            commas: (clauses.delimiter.is_none() && width > 1).then(|| Dialect::new(clauses.comma_syntax())),
-            has_custom_separators: clauses.has_custom_separators(),
-            has_trailing_delimiter: clauses.has_trailing_delimiter() && !clauses.has_custom_separators(),
+            dialect: Dialect::new(clauses.syntax(), &clauses),
+            commas: is_open.then(|| Dialect::new(clauses.comma_syntax(), &clauses)),
+            has_custom_separators,
+            has_titles: false,
             has_strict_lines: matches!(clauses.terminator(), b"\n" | b"\r\n"),
-            width,
+            width: Width { fields: width, null_padding: clauses.null_padding, trailing },
             cells: (0..fields).map(|at| (at < width).then_some(at)).collect(),
             clauses,
         })
@@ -85,42 +92,8 @@ impl Csv {
         Options { encoding, mysql_fields, cancel: cancel.clone(), ..Options::default() }
     }
 
-    /// The format of a file that starts with `head`, or the reason why its header does not fit.
-    pub fn for_file(&self, fields: &Fields, head: &[u8]) -> std::result::Result<Csv, String> {
-        let uses_terminator = match self.clauses.terminator() {
-            b"\n" => line_end(head, false).is_none_or(|end| head[end - 1] == b'\n'),
-            terminator => memmem::find(head, terminator).is_some(),
-        };
-        let csv = Csv { has_strict_lines: self.has_strict_lines && uses_terminator, ..self.clone() };
-        let by_position = |csv: Csv| csv.check_headerless(fields, head).map(|()| csv);
-        let Some(commas) = self.commas.clone().filter(|_| !self.has_custom_separators) else {
-            return csv.with_header(fields, head).map_or_else(|| by_position(csv), Ok);
-        };
-        let (tabs, commas) = (Csv { commas: None, ..csv.clone() }, Csv { commas: None, dialect: commas, ..csv.clone() });
-        if let Some(csv) = commas.with_header(fields, head).or_else(|| tabs.with_header(fields, head)) {
-            return Ok(csv);
-        }
-        let sample = &head[..head.len().min(SAMPLE_BYTES)];
-        by_position(match tabs.full_records(fields, sample).cmp(&commas.full_records(fields, sample)) {
-            Ordering::Greater => tabs,
-            Ordering::Less => commas,
-            Ordering::Equal => csv,
-        })
-    }
-
-    /// The number of lines or records that have all fields, including ignored ones.
-    fn full_records(&self, fields: &Fields, sample: &[u8]) -> usize {
-        if memchr(self.dialect.full.delimiter, sample).is_none() {
-            return 0;
-        }
-        let (mut csv, mut chunk) = (self.clone(), Chunk::default());
-        csv.clauses.null_padding = false;
-        csv.split(fields, sample, sample.len() < SAMPLE_BYTES, &mut Cursor::default(), &mut chunk);
-        chunk.records.rows()
-    }
-
     /// A text without its last line, if that has no terminator.
-    pub fn whole_lines<'a>(&self, text: &'a [u8]) -> &'a [u8] {
+    fn whole_lines<'a>(&self, text: &'a [u8]) -> &'a [u8] {
         let terminator = self.clauses.terminator();
         let end = if self.has_custom_separators {
             memmem::rfind(text, terminator).map(|at| at + terminator.len())
@@ -144,48 +117,49 @@ impl Csv {
     /// Fits the last record, whose cells start at `first`, to the width, or removes it.
     fn accept(&self, first: usize, chunk: &mut Chunk) {
         let records = &mut chunk.records;
-        let (row, mut found) = (records.rows() - 1, records.fields() - first);
-        let (last, kind) = records.field(first + found - 1);
-        if found == 1 && self.width != 1 && is_blank(records.text(row)) {
+        if self.width.fit(records, first) == Fit::Mismatch {
+            let (row, reason) = (records.rows() - 1, self.width.mismatch(records.fields() - first));
+            let (line, bytes) = (records.line(row), excerpt(records.text(row)));
             records.drop_record(first);
-            return;
+            chunk.reject(line, None, reason, &bytes);
         }
-        if found > 1 && last.is_empty() && kind != Kind::Quoted && (self.has_trailing_delimiter || found == self.width + 1) {
-            records.drop_field();
-            found -= 1;
-        }
-        if found < self.width && self.clauses.null_padding {
-            records.pad(self.width - found);
-        } else if found != self.width {
-            let (line, bytes) = (records.line(row), records.text(row).to_vec());
-            records.drop_record(first);
-            let plural = if self.width == 1 { "" } else { "s" };
-            chunk.reject(line, None, format!("{} field{plural} expected, found {found}", self.width), &bytes);
-        }
+    }
+
+    /// Whether the last line of a text lacks its terminator, or the LF of it.
+    fn is_unterminated(&self, text: &[u8]) -> bool {
+        self.whole_lines(text).len() < text.len() || (self.has_strict_lines && text.ends_with(b"\r"))
     }
 }
 
 impl TextFormat for Csv {
-    fn start(&self) -> State {
-        ignoring(self.clauses.skip.unwrap_or(0))
+    fn ignored_lines(&self) -> u64 {
+        self.clauses.skip.unwrap_or(0)
     }
 
-    fn split(&self, _: &Fields, text: &[u8], is_last: bool, cursor: &mut Cursor, chunk: &mut Chunk) {
-        let mut reader = Reader::new(self, text, is_last);
-        if cursor.state == State::Unterminated && !text.is_empty() {
+    fn split(&self, fields: &Fields, text: &[u8], is_last: bool, cursor: &mut Cursor, chunk: &mut Chunk) {
+        if cursor.at == text.len() {
+            return;
+        }
+        let (mut reader, memory) = (Reader::new(self, text, is_last), &fields.memory);
+        if cursor.state == State::Unterminated {
             let Some((length, end)) = self.line(text, is_last) else { return };
             if length > 0 {
                 chunk.reject(cursor.line, None, CONTINUED.to_owned(), &text[..length]);
             }
-            *cursor = Cursor { at: end, line: cursor.line + 1, state: State::Records };
+            *cursor = Cursor { at: end, line: cursor.line + 1, ..Cursor::default() };
         }
-        while cursor.at < text.len() && !chunk.is_full() {
+        while cursor.at < text.len() && !chunk.is_full(memory) {
             let (rest, first) = (&text[cursor.at..], chunk.records.fields());
             let ignored = if let State::Ignoring(lines) = cursor.state { lines } else { 0 };
             if ignored > 0 || !self.clauses.prefix.is_empty() {
                 let Some((length, end)) = self.line(rest, is_last) else { return };
                 if ignored > 0 || memmem::find(&rest[..length], &self.clauses.prefix).is_none() {
-                    *cursor = Cursor { at: cursor.at + end, line: cursor.line + 1, state: ignoring(ignored.saturating_sub(1)) };
+                    *cursor = Cursor {
+                        at: cursor.at + end,
+                        line: cursor.line + 1,
+                        state: ignoring(ignored.saturating_sub(1)),
+                        ..*cursor
+                    };
                     continue;
                 }
             }
@@ -195,28 +169,31 @@ impl TextFormat for Csv {
                     self.accept(first, chunk);
                     continue;
                 }
-                Ok(None) if rest.len() <= MAX_RECORD => return,
-                Ok(None) => "unterminated quoted field".to_owned(),
+                Ok(None) if rest.len() <= memory.max_record => return,
+                Ok(None) => memory.too_large("unterminated quoted field: the record"),
                 Err(reason) => reason,
             };
             let Some((length, end)) = self.line(rest, is_last) else { return };
             chunk.reject(cursor.line, None, reason, &rest[..length]);
             (cursor.at, cursor.line) = (cursor.at + end, cursor.line + 1);
         }
-        if is_last && cursor.at == text.len() && self.whole_lines(text).len() < text.len() {
-            cursor.state =
-                if let State::Ignoring(lines) = cursor.state { State::Ignoring(lines + 1) } else { State::Unterminated };
+        if is_last && cursor.at == text.len() && self.is_unterminated(text) {
+            (cursor.line, cursor.state) = (cursor.line - 1, State::Unterminated);
         }
     }
 
-    fn boundary(&self, block: &[u8]) -> Option<(usize, State)> {
+    fn size_hint(&self) -> &'static str {
+        ": check LINES TERMINATED BY"
+    }
+
+    fn boundary(&self, block: &[u8]) -> Option<(usize, (State, Document))> {
         let terminator = self.clauses.terminator();
         let last_line = || memmem::rfind(block, terminator).map(|at| at + terminator.len());
         let dialect = self.commas.as_ref().filter(|_| memchr(b'\t', block).is_none()).unwrap_or(&self.dialect);
         let end = end_of_records(block, dialect.full.quote, b'\n');
         // After a stray quote, the number of quotes is no guide.
         let end = if self.has_custom_separators || end == block.len() || end < block.len() / 2 { last_line()? } else { end };
-        Some((end, State::Records))
+        Some((end, Default::default()))
     }
 
     fn cell(&self, field: usize) -> Option<usize> {
@@ -237,10 +214,6 @@ impl TextFormat for Csv {
         };
         is_no_value || (self.clauses.null_enclosed && self.clauses.null.as_deref() == Some(text))
     }
-}
-
-fn ignoring(lines: u64) -> State {
-    if lines == 0 { State::Records } else { State::Ignoring(lines) }
 }
 
 /// Reads the records of one text, each with the splitter that suits it.
@@ -265,7 +238,7 @@ impl<'a> Reader<'a> {
     fn record(&mut self, from: Cursor, out: &mut Records) -> Split {
         let (csv, first) = (self.csv, out.fields());
         if csv.has_custom_separators {
-            return self.scan(&csv.dialect, csv.clauses.terminator(), from, out);
+            return read_separated(&mut self.splitter, Some(&csv.dialect.separators), from, out);
         }
         let Some(next) = self.up_to_line_break(from, out)? else { return Ok(None) };
         let record = &self.text[from.at..next.at];
@@ -280,18 +253,11 @@ impl<'a> Reader<'a> {
         out.drop_record(first);
         let rest = &self.text[from.at..];
         let line = &rest[..memmem::find(rest, csv.clauses.terminator()).unwrap_or(rest.len())];
-        self.scan(csv.commas.as_ref().filter(|_| !line.contains(&b'\t')).unwrap_or(&csv.dialect), b"\n", from, out)
+        let dialect = csv.commas.as_ref().filter(|_| !line.contains(&b'\t')).unwrap_or(&csv.dialect);
+        read_separated(&mut Splitter::new(self.text, self.is_last, &dialect.full), Some(&dialect.separators), from, out)
     }
 
-    /// Reads a record with the slower scanner. Each `line_break` in it counts as a line.
-    fn scan(&self, dialect: &Dialect, line_break: &[u8], from: Cursor, out: &mut Records) -> Split {
-        let text = &self.text[from.at..];
-        let scan = Scan { clauses: &self.csv.clauses, syntax: &dialect.full, text, is_last: self.is_last };
-        let lines = |length: usize| memmem::find_iter(&text[..length], line_break).count() as u64;
-        Ok(scan.record(from.line, out)?.map(|length| Cursor { at: from.at + length, line: from.line + lines(length), ..from }))
-    }
-
-    /// Reads a record with the splitter of COPY, which ends it at any unquoted line break.
+    /// Reads a record that ends at any unquoted line break.
     fn up_to_line_break(&mut self, from: Cursor, out: &mut Records) -> Split {
         let (csv, rest) = (self.csv, &self.text[from.at..]);
         let Some(commas) = &mut self.commas else { return read(&mut self.splitter, from, out) };
@@ -307,7 +273,7 @@ impl<'a> Reader<'a> {
         let first = out.fields();
         for splitter in &mut candidates {
             match read(splitter, from, out) {
-                Ok(Some(_)) if out.fields() - first != csv.width => out.drop_record(first),
+                Ok(Some(_)) if out.fields() - first != csv.width.fields => out.drop_record(first),
                 Ok(end) => return Ok(end),
                 Err(_) => {}
             }
@@ -318,8 +284,17 @@ impl<'a> Reader<'a> {
 
 #[inline]
 fn read(splitter: &mut Splitter<'_>, from: Cursor, out: &mut Records) -> Split {
+    read_separated(splitter, None, from, out)
+}
+
+#[inline]
+fn read_separated(splitter: &mut Splitter<'_>, separators: Option<&Separators>, from: Cursor, out: &mut Records) -> Split {
     splitter.seek(from.at, from.line);
+    let result = match separators {
+        Some(separators) => splitter.read_separated(separators, out),
+        None => splitter.read(out),
+    };
     // The advice after the colon is about command-line options.
-    let is_complete = splitter.read(out).map_err(|flaw| flaw.what.split(':').next().unwrap_or_default().to_owned())?;
+    let is_complete = result.map_err(|flaw| flaw.what.split(':').next().unwrap_or_default().to_owned())?;
     Ok(is_complete.then(|| Cursor { at: splitter.at(), line: splitter.line(), ..from }))
 }

@@ -1,23 +1,20 @@
 //! JSON records. Values keep their text until they are parsed as the type of their column, so numbers lose no digits.
 
-mod framing;
 mod layout;
 
 use std::borrow::Cow;
 use std::collections::HashMap;
 
 use arrow::datatypes::DataType as Arrow;
-use memchr::{memchr, memrchr_iter};
+use memchr::memchr;
 use stoa_files::decode::{Encoding, Field, Kind, Records, UTF_8, compact};
+use stoa_files::internal::{Arrays, Document, Framing, JsonCursor, Scope, indent};
 use stoa_json::{Kind as JsonKind, Value};
 
-use self::framing::{Framing, indent};
 use self::layout::Layout;
 use super::fields::{Fields, IfAbsent, Target};
 use super::text::{Chunk, Cursor, State, TextFormat};
 
-/// Lines at the end of a block among which a record boundary is sought.
-const BOUNDARY_LINES: usize = 1024;
 /// The records that a [`Layout`] must match to be worth building.
 const MIN_RUN: usize = 4;
 
@@ -59,12 +56,19 @@ impl PathNode {
     fn extract<'a>(&self, value: Value<'a>, ignores_case: bool, has_escapes: bool, found: &mut [Option<Value<'a>>]) {
         self.fields.iter().for_each(|field| found[*field] = Some(value));
         if !self.members.is_empty() {
-            self.extract_members(value, ignores_case, has_escapes, found);
+            self.extract_members(value, ignores_case, has_escapes, found, |_| ());
         }
     }
 
     #[inline(never)]
-    fn extract_members<'a>(&self, value: Value<'a>, ignores_case: bool, has_escapes: bool, found: &mut [Option<Value<'a>>]) {
+    fn extract_members<'a>(
+        &self,
+        value: Value<'a>,
+        ignores_case: bool,
+        has_escapes: bool,
+        found: &mut [Option<Value<'a>>],
+        mut unmapped: impl FnMut(&str),
+    ) {
         let mut expected = 0;
         for (key, value) in value.members() {
             let quoted = key.text();
@@ -72,7 +76,10 @@ impl PathNode {
             let key = if has_escapes { stoa_json::unescaped(raw) } else { Cow::Borrowed(raw) };
             // Members usually have the order of the fields.
             if self.members.get(expected).is_none_or(|(name, _)| *name != key) {
-                let Some(at) = self.position(&key, ignores_case) else { continue };
+                let Some(at) = self.position(&key, ignores_case) else {
+                    unmapped(&key);
+                    continue;
+                };
                 let (name, node) = &self.members[at];
                 // An exact match takes precedence.
                 if *name != key && node.is_found(found) {
@@ -89,25 +96,37 @@ impl PathNode {
 /// The JSON format of a pipeline.
 pub(super) struct Json {
     paths: PathNode,
+    /// See [`crate::internal::Task::root`].
+    root: Vec<String>,
 }
 
 /// The column at fault and the reason.
 type Refusal = (Option<String>, String);
 
 impl Json {
-    pub fn new(fields: &Fields) -> Json {
+    pub fn new(fields: &Fields, root: &[String]) -> Json {
         let mut paths = PathNode::default();
         for (field, target) in fields.targets.iter().enumerate() {
             paths.add(&target.path, field, fields.implicit);
         }
-        Json { paths }
+        Json { paths, root: root.to_vec() }
+    }
+
+    pub fn has_root(&self) -> bool {
+        !self.root.is_empty()
+    }
+
+    fn framing<'a>(&'a self, text: &'a [u8], is_last: bool) -> Framing<'a> {
+        // `[]` is a record where only whole records are loaded.
+        let top_level = if self.paths.members.is_empty() { Arrays::OfObjects } else { Arrays::OfObjectsOrEmpty };
+        Framing { text, is_last, arrays: if self.has_root() { Arrays::At(&self.root) } else { top_level } }
     }
 
     /// Adds the lines after `model`, which ends at the cursor, while they have its layout. Returns their number.
-    fn add_similar(&self, fields: &Fields, model: &str, text: &str, cursor: &mut Cursor, chunk: &mut Chunk) -> usize {
+    fn add_similar(&self, fields: &Fields, model: &str, text: &str, cursor: &mut JsonCursor, chunk: &mut Chunk) -> usize {
         let Some(layout) = Layout::of(model, &self.paths, fields.implicit) else { return 0 };
         let (mut found, mut count) = (vec![None; fields.targets.len()], 0);
-        while !chunk.is_full()
+        while !chunk.is_full(&fields.memory)
             && let Some((record, end)) = next_line(text, cursor.at)
             && let Some(has_escapes) = layout.extract(record, &mut found)
         {
@@ -202,18 +221,19 @@ fn holds_document(string: &str) -> bool {
     serde_json::from_str::<String>(string).is_ok_and(|content| stoa_json::is_valid(&content))
 }
 
-impl TextFormat for Json {
-    fn start(&self) -> State {
-        State::Records
-    }
+fn state_of(scope: Scope) -> (State, Document) {
+    (if scope.in_array { State::InArray } else { State::Records }, scope.document)
+}
 
-    fn split(&self, fields: &Fields, text: &[u8], is_last: bool, cursor: &mut Cursor, chunk: &mut Chunk) {
-        let framing = Framing { text, is_last, keeps_empty_array: self.paths.members.is_empty() };
+impl TextFormat for Json {
+    fn split(&self, fields: &Fields, text: &[u8], is_last: bool, position: &mut Cursor, chunk: &mut Chunk) {
+        let scope = Scope { in_array: position.state == State::InArray, document: position.document };
+        let (framing, cursor) = (self.framing(text, is_last), &mut JsonCursor { at: position.at, line: position.line, scope });
         let mut found = vec![None; fields.targets.len()];
         // Records of varying layout double the pause between attempts.
         let (mut utf8, mut scanned, mut pause) = (None, 0usize, 1usize);
-        while !chunk.is_full()
-            && let Some((line, frame)) = framing.next(cursor)
+        while !chunk.is_full(&fields.memory)
+            && let Some((line, frame)) = framing.next(cursor, stoa_json::is_valid)
         {
             let record = match frame {
                 Ok(record) => record,
@@ -224,7 +244,11 @@ impl TextFormat for Json {
             };
             let has_escapes = memchr(b'\\', record.as_bytes()).is_some();
             found.fill(None);
-            self.paths.extract(Value::of(record), fields.implicit, has_escapes, &mut found);
+            if fields.implicit {
+                self.paths.extract_members(Value::of(record), true, has_escapes, &mut found, |name| chunk.set_unmapped(name));
+            } else {
+                self.paths.extract(Value::of(record), false, has_escapes, &mut found);
+            }
             Json::add_record(fields, record, line, has_escapes, &found, chunk);
             scanned += 1;
             if scanned >= pause && (text.len() - cursor.at) / MIN_RUN >= record.len() {
@@ -233,14 +257,16 @@ impl TextFormat for Json {
                 (scanned, pause) = (0, if run < MIN_RUN { 2 * pause } else { 1 });
             }
         }
+        let (state, document) = state_of(cursor.scope);
+        *position = Cursor { at: cursor.at, line: cursor.line, state, document };
     }
 
-    /// The last of the least indented lines that start an object.
-    fn boundary(&self, block: &[u8]) -> Option<(usize, State)> {
-        let lines = memrchr_iter(b'\n', block).take(BOUNDARY_LINES).map(|at| (at + 1, indent(&block[at + 1..])));
-        let (start, _) =
-            lines.filter(|(start, depth)| block.get(start + depth) == Some(&b'{')).min_by_key(|(_, depth)| *depth)?;
-        Some((start, if block[..start].trim_ascii_end().ends_with(b",") { State::InArray } else { State::Records }))
+    fn boundary(&self, block: &[u8]) -> Option<(usize, (State, Document))> {
+        self.framing(block, false).boundary().map(|(at, scope)| (at, state_of(scope)))
+    }
+
+    fn size_hint(&self) -> &'static str {
+        if self.has_root() { "" } else { ": if it wraps an array of records, use FORMAT JSON ROOT" }
     }
 
     fn cell(&self, field: usize) -> Option<usize> {

@@ -1,5 +1,8 @@
 //! Properties that a server cannot show cheaply: block boundaries at every offset, and sources that fail.
 
+mod growth;
+mod root;
+
 use std::io;
 use std::sync::Arc;
 
@@ -10,12 +13,18 @@ use stoa_columnstore::{BitmapIndex, ColumnDef, TableDef};
 use stoa_files::{Cancel, RemoteFile};
 use stoa_plan::pipeline::{RecordFormat, SourceKind};
 
+use super::fields::Fields;
+use super::memory::Memory;
 use super::{Decoder, Locate, Messages, Misfit, RecordSink};
 use crate::source::SourceAccess;
 use crate::{Error, FieldSpec, FormatSpec, Origin, Properties, Rejected, Result, SourceSpec};
 
 /// A decoder for `(id INT, s TEXT)`.
 fn decoder(format: RecordFormat) -> Decoder {
+    decoder_with(format, false, &[], usize::MAX)
+}
+
+fn decoder_with(format: RecordFormat, implicit: bool, root: &[String], limit: usize) -> Decoder {
     let column = |(name, ty, sql_type): (&str, DataType, &str)| ColumnDef {
         name: name.into(),
         ty,
@@ -25,11 +34,12 @@ fn decoder(format: RecordFormat) -> Decoder {
     };
     let columns = [("id", DataType::Int32, "INT"), ("s", DataType::Utf8View, "TEXT")].map(column).into();
     let field = |name: &str, at| FieldSpec { name: name.into(), column: Some(at), path: vec![name.into()], default: None };
-    let spec = FormatSpec { format, fields: vec![field("id", 0), field("s", 1)], implicit: false, zone: "UTC".into() };
+    let spec = FormatSpec { format, fields: vec![field("id", 0), field("s", 1)], implicit, zone: "UTC".into() };
     let (config, credentials) = (Properties::default(), Properties::default());
     let source = SourceSpec { kind: SourceKind::Fs, location: String::new(), config, credentials };
-    Decoder::new(&spec, &TableDef { columns, ..TableDef::default() }, &source, &SourceAccess::default(), &Cancel::default())
-        .unwrap()
+    let (def, memory) = (TableDef { columns, ..TableDef::default() }, Memory::new(stoa_exec::MemoryBudget::new(limit)));
+    let fields = Fields::new(&spec, Default::default(), &def, memory).unwrap();
+    Decoder::of_fields(&spec, root, fields, &source, &SourceAccess::default(), &Cancel::default()).unwrap()
 }
 
 fn csv(options: &[(&str, &str)]) -> RecordFormat {
@@ -67,7 +77,7 @@ impl RecordSink for Seen {
 }
 
 struct File {
-    text: String,
+    text: Vec<u8>,
     failure: Option<fn() -> io::Result<Vec<u8>>>,
 }
 
@@ -77,16 +87,19 @@ impl RemoteFile for File {
     }
 
     fn read(&self, from: u64, length: usize) -> io::Result<Vec<u8>> {
-        self.failure.map_or_else(|| Ok(self.text.as_bytes()[from as usize..][..length].to_vec()), |fail| fail())
+        self.failure.map_or_else(|| Ok(self.text[from as usize..][..length].to_vec()), |fail| fail())
     }
 }
 
 /// Shifts a file through all block offsets with a blank first line, which `terminator` ends.
 fn check_file(format: RecordFormat, terminator: &str, text: &str, expected: &[(u64, &str)]) {
-    let decoder = decoder(format);
+    check_shifted(&decoder(format), terminator, text, expected);
+}
+
+fn check_shifted(decoder: &Decoder, terminator: &str, text: &str, expected: &[(u64, &str)]) {
     for shift in 0..64 {
         let (text, mut seen) = (format!("{}{terminator}{text}", " ".repeat(shift)), Seen::default());
-        decoder.read_file(Arc::new(File { text, failure: None }), "f", 2, &mut seen).unwrap();
+        decoder.read_file(Arc::new(File { text: text.into(), failure: None }), "f", 2, &mut seen).unwrap();
         let seen: Vec<_> = seen.0.iter().map(|(line, text)| (line - 1, text.as_str())).collect();
         assert_eq!(seen, expected, "shifted by {shift}");
     }
@@ -144,11 +157,26 @@ fn a_failure_of_the_source_is_never_bad_data() {
     for format in [csv(&[]), RecordFormat::Json, RecordFormat::Parquet, RecordFormat::Avro { registry: None, schema: None }] {
         let (decoder, mut seen) = (decoder(format), Seen::default());
         let mut read = |failure: fn() -> io::Result<Vec<u8>>| {
-            decoder.read_file(Arc::new(File { text: "x".repeat(100), failure: Some(failure) }), "f", 1, &mut seen)
+            decoder.read_file(Arc::new(File { text: vec![b'x'; 100], failure: Some(failure) }), "f", 1, &mut seen)
         };
         assert!(matches!(read(|| Err(io::ErrorKind::InvalidData.into())), Err(Error::Unavailable(_))));
         assert!(matches!(read(|| Err(io::Error::other(Error::Denied("expired".into())))), Err(Error::Denied(_))));
         assert!(matches!(read(|| Ok(vec![])), Err(Error::Changed(_))));
         assert!(seen.0.is_empty());
     }
+}
+
+#[test]
+fn the_budget_limits_the_size_of_a_record() {
+    let read = |format, text: String| {
+        let mut seen = Seen::default();
+        let file = Arc::new(File { text: text.into(), failure: None });
+        decoder_with(format, false, &[], 256 << 10).read_file(file, "f", 2, &mut seen).unwrap();
+        seen.0
+    };
+    let document = |length| format!(r#"{{"id":1,"s":"{}"}}"#, "x".repeat(length));
+    assert_eq!(read(RecordFormat::Json, document(32_000))[0].1.len(), 32_002);
+    assert_eq!(read(RecordFormat::Json, document(300_000)), [(0, "!".to_owned())]);
+    let seen = read(csv(&[]), format!("1,a\n2,\"b\n{}", format!("3,{}\n", "c".repeat(1000)).repeat(300)));
+    assert_eq!((seen.len(), seen[1].1.as_str()), (302, "!2,\"b"));
 }

@@ -1,6 +1,8 @@
 //! Finds out how text is delimited: its first records are split in every likely way, and the way wins whose records have the same number of
 //! fields, and fields that look like values. What is usual for the file's name wins where it fits as well.
 
+pub(super) mod tolerant;
+
 use super::dialect::Dialect;
 use super::records::{Kind, Records, Splitter, Syntax, is_blank};
 use super::types::{is_typed, is_year};
@@ -28,6 +30,17 @@ struct Row {
     first: usize,
     width: usize,
     line: u64,
+}
+
+/// Whether the spaces after delimiters are layout rather than data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Spacing {
+    /// Some delimiter has no space, or none has.
+    Data,
+    /// All delimiters have one, but only before text.
+    Unknown,
+    /// They also precede names, numbers or quotes.
+    Layout,
 }
 
 /// The beginning of a text, split in one way.
@@ -60,6 +73,13 @@ impl Trial {
 
     /// The same, where each escape has to stand for something.
     fn strict(text: &[u8], whole: bool, line: u64, syntax: Syntax, usual: &Dialect) -> Trial {
+        let mut trial = Trial::split(text, whole, line, syntax, usual, false);
+        trial.find_table();
+        trial
+    }
+
+    /// Splits up to the first malformed record. If `tolerant`, its line is a row without fields instead.
+    fn split(text: &[u8], whole: bool, line: u64, syntax: Syntax, usual: &Dialect, tolerant: bool) -> Trial {
         let trailing = usual.trailing_delimiter;
         let (mut records, mut rows, mut flawed) = (Records::default(), vec![], false);
         let mut splitter = Splitter::new(text, whole, &syntax);
@@ -75,6 +95,7 @@ impl Trial {
                     }
                 }
                 Ok(false) => break,
+                Err(flaw) if tolerant && splitter.skip_line() => rows.push(Row { first, width: 0, line: line + flaw.line - 1 }),
                 Err(_) => {
                     flawed = true;
                     break;
@@ -83,16 +104,12 @@ impl Trial {
         }
         // A quote that is never closed takes the rest as one record.
         flawed |= splitter.at() < text.len() / 2;
-        let mut trial =
-            Trial { syntax, records, rows, start: 0, width: 1, consistent: false, flawed, padded: usual.null_padding };
-        trial.find_table();
-        trial
+        Trial { syntax, records, rows, start: 0, width: 1, consistent: false, flawed, padded: usual.null_padding }
     }
 
     /// The most frequent number of fields, and where rows begin to have it.
     fn find_table(&mut self) {
-        let more = |row: &Row, width: usize| row.width == width + 1 && self.field(row, width).0.is_empty();
-        let count = |width: usize| self.rows.iter().filter(|row| row.width == width || more(row, width)).count();
+        let count = |width: usize| self.rows.iter().filter(|row| self.has_width(row, width)).count();
         let mut widths: Vec<usize> = self.rows.iter().map(|row| row.width).collect();
         widths.sort_unstable();
         widths.dedup();
@@ -111,11 +128,16 @@ impl Trial {
         // One more delimiter may be at the end of rows.
         let last_empty = self.rows[start..].iter().all(|row| row.width < width || self.field(row, width - 1).0.is_empty());
         let is_short = |row: &Row| row.width < width && (self.padded || (row.width + 1 == width && last_empty));
-        let fits = |row: &Row| row.width == width || more(row, width) || is_short(row);
+        let fits = |row: &Row| self.has_width(row, width) || is_short(row);
         let is_most = || self.rows.len() >= 2 * start || has_names;
         let enough = start == 0 || (self.rows.len() >= start + 2 && is_most());
         self.consistent = !self.flawed && titles && enough && self.rows[start..].iter().all(fits);
         (self.start, self.width) = (start, width);
+    }
+
+    /// Whether a row has so many fields, apart from a trailing delimiter.
+    fn has_width(&self, row: &Row, width: usize) -> bool {
+        row.width == width || (row.width == width + 1 && self.field(row, width).0.is_empty())
     }
 
     /// Fields of a row that are not empty.
@@ -180,23 +202,23 @@ impl Trial {
         self.width == table.names().len() || table.count_known(&self.texts(0)) > 0
     }
 
-    /// A blank follows each delimiter that has something behind it, and is in front of names, numbers or quotes too, so that it is no text.
-    fn has_padding(&self) -> bool {
-        let mut certain = false;
+    fn spacing(&self) -> Spacing {
+        let mut spacing = Spacing::Data;
         for (number, row) in self.rows[self.start..].iter().enumerate() {
             for at in 1..row.width {
                 match self.field(row, at) {
                     ([b' ', text @ ..], Kind::Plain) => {
                         let is_name = number == 0 && self.rows.len() > self.start + 1;
-                        certain |= text.starts_with(b"\"") || (!text.is_empty() && (is_name || is_typed(text)));
+                        let certain = text.starts_with(b"\"") || (!text.is_empty() && (is_name || is_typed(text)));
+                        spacing = spacing.max(if certain { Spacing::Layout } else { Spacing::Unknown });
                     }
                     // Some programs write none in front of quotes.
                     ([], _) | (_, Kind::Quoted) => {}
-                    _ => return false,
+                    _ => return Spacing::Data,
                 }
             }
         }
-        certain
+        spacing
     }
 
     /// Whether blanks set columns apart in a text whose lines are no values themselves: below names, or with numbers in several of them.
@@ -277,7 +299,7 @@ pub(super) fn detect(text: &[u8], whole: bool, usual: &Dialect, options: &Option
         dialect.syntax.nulls.push(b"\\N".to_vec());
     }
     if options.trim.is_none() && dialect.syntax.delimiter != b' ' && best.consistent {
-        dialect.syntax.trim |= best.has_padding();
+        dialect.syntax.trim |= best.spacing() == Spacing::Layout;
     }
     if options.skip.is_none() {
         dialect.skip = skipped;
