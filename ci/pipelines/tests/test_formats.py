@@ -8,6 +8,7 @@ import random
 import uuid
 from datetime import UTC, date, datetime
 from decimal import Decimal
+from pathlib import Path
 
 import pyarrow as pa
 import pyarrow.parquet as pq
@@ -45,6 +46,10 @@ class Load(Pipeline):
             for statement in ("SET native_types = ON", "SET time_zone = '+02:00'", text):
                 cursor.execute(statement)
             return list(cursor.fetchall())
+
+    def errors(self, columns="load_data_line_number, column_name, record"):
+        """The rejections, which have a position, unlike notices."""
+        return [row[:-1] for row in super().errors(f"{columns}, file_name IS NULL AND source_offset IS NULL") if not row[-1]]
 
     def copied(self):
         copy = f"{self.name}_copy"
@@ -251,3 +256,44 @@ def test_bad_parquet_rows_and_files(stoa):
     assert load.rows() == [(1, "a"), (4, None)]
     errors = load.errors("right(file_name, 1), load_data_line_number, column_name")
     assert sorted(errors) == [("0", 2, "id"), ("0", 3, "s"), ("1", None, None), ("2", None, "s")]
+
+
+@pytest.mark.parametrize("form", ["CSV", "JSON", "PARQUET"])
+def test_lost_fields_and_offsets_are_reported_once(stoa, form):
+    row = {"t": "2024-01-02 03:04:05+09:00", "u": "2024-01-02 03:04:05+00:00", "z": "2024-01-02 03:04:05+09:00", "x": 1}
+    content = {"CSV": as_csv([row, row.values()]), "JSON": json.dumps(row), "PARQUET": as_parquet(pa.Table.from_pylist([row]))}[form]
+    load = Load(stoa, "t DATETIME, u DATETIME, z TIMESTAMPTZ", f"FORMAT {form}", content, skip="").write("later", content).run()
+    (offset,), (field,) = load.view("pipelines_errors", "error_message")
+    assert "column 't' discards" in offset
+    assert "field 'x' is not loaded" in field
+
+
+def wrapped(count):
+    return b'{"before":{"Records":[1]},"Records":[' + b",".join([b'{"id":1,"s":"%s"}' % (b"x" * 1000)] * count) + b'],"after":1}\n'
+
+
+def peak_mib(stoa):
+    """The peak of resident memory, without the pages of the program."""
+    status = dict(line.split(":", 1) for line in Path(f"/proc/{stoa.nodes[0].process.pid}/status").read_text().splitlines())
+    return (int(status["VmHWM"].split()[0]) - int(status["RssFile"].split()[0])) >> 10
+
+
+@pytest.mark.parametrize("limit", [16, 128])
+def test_large_records_are_loaded_or_rejected(start, limit):
+    stoa = start(env={"STOA_MEMORY_LIMIT": f"{limit}MiB"})
+    [(reason,)] = Load(stoa, PAIR, "FORMAT JSON", wrapped(100_000)).errors("error_message")
+    longest = int(reason.split("is larger than ")[1].split()[0]) - 20
+    load = Load(stoa, PAIR, "", b'1,a\n2,"b\n' + b"3,%s\n" % (b"c" * 1000) * 300_000)
+    assert (load.rows("count(*)"), load.errors()) == ([(300_001,)], [(2, None, b'2,"b')])
+    assert peak_mib(stoa) < 128
+    rng = random.Random(1)
+    rows = [(n, rng.randbytes(longest // 2 if n % 3000 == 0 else 500).hex() + '"') for n in range(15_000)]
+    load = Load(stoa, "id INT, s LONGTEXT", "", as_csv([*rows, ("bad", "x" * longest)]))
+    assert (load.rows("count(*)"), load.errors("length(record)")) == ([(15_000,)], [(min(longest + 4, 1 << 20),)])
+
+
+def test_a_root_array_streams(start):
+    stoa = start(env={"STOA_MEMORY_LIMIT": "64MiB"})
+    load = Load(stoa, PAIR, "FORMAT JSON ROOT Records", wrapped(100_000), gzip.compress(wrapped(2) * 3), '{"records":[]}')
+    assert (load.rows("count(*)"), load.errors()) == ([(100_006,)], [(1, None, b'{"records":[]}')])
+    assert peak_mib(stoa) < 96

@@ -1,5 +1,9 @@
 //! Pipelines keep each field in its column when the table or a header changes.
 
+use rand::rngs::StdRng;
+use rand::seq::SliceRandom;
+use rand::{Rng, SeedableRng};
+
 use crate::binary::fails;
 use crate::nodes::Cluster;
 use crate::place::{Place, write};
@@ -35,7 +39,7 @@ fn check_csv_changes(sql: impl Fn(&str) -> String, file: impl Fn(&str, &str)) {
     file("in/added", "b,id,a\n20,4,10\n");
     file("in/unknown", "id,price,remark\n5,100,2\n");
     assert_eq!(sql(&format!("{START}; SELECT id, a, b FROM t ORDER BY id")), "id,a,b\n1,7,8\n2,7,8\n3,7,8\n4,10,20\n");
-    assert!(sql(ERRORS).contains("'remark' is not a column"));
+    assert!(sql(ERRORS).contains("the file has 'remark'"));
 }
 
 /// Each call is a new process, so this also covers restarts.
@@ -91,23 +95,20 @@ fn losing_a_loaded_column_stops_the_pipeline() {
 
 #[test]
 fn a_header_that_does_not_fit_rejects_its_file() {
-    let commented = format!("{}id,price,qty", "# comment\n".repeat(100));
     for (columns, clauses, header, reason) in [
-        (COLUMNS, "", "id,price,quantity", "'quantity' is not a column"),
-        (COLUMNS, "", "id,cost,quantity", "'cost' is not a column"),
-        (COLUMNS, "", "id,price,qty,2024", "'2024' is not a column"),
+        (COLUMNS, "", "id,price,quantity", "the file has 'quantity'"),
+        (COLUMNS, "", "id,cost,quantity", "the file has 'cost'"),
+        (COLUMNS, "", "id,price,qty,a,b,c,d", "fewer than half"),
         (COLUMNS, "", "id,price,price", "'price' appears more than once"),
-        (COLUMNS, "", "\n#id,price,qty", "line 2: '#id' is not a column"),
-        (COLUMNS, "", "Sales report\nid,price,qty", "it is not the first line"),
-        (COLUMNS, "", "\"Sales,2024\nid,price,qty", "it is not the first line"),
-        (COLUMNS, "", commented.as_str(), "line 101"),
-        (COLUMNS, "", "Sales report\nid,cost,quantity", "'cost' is not a column"),
-        (COLUMNS, "FIELDS TERMINATED BY ','", r#""id","price","qty""#, "is not a column"),
-        (COLUMNS, "TRAILING NULLCOLS", "id,cost", "'cost' is not a column"),
+        (COLUMNS, "", "\n#id,price,qty", "line 2: column 'id'"),
+        (COLUMNS, "", "x,1,2\nid,price,qty", "it is not the first line"),
+        (COLUMNS, "", "Sales report\nid,cost,quantity", "the file has 'cost'"),
+        (COLUMNS, "FIELDS TERMINATED BY ','", r#""id","price","qty""#, "is missing from the file"),
+        (COLUMNS, "TRAILING NULLCOLS", "id,cost", "the file has 'cost'"),
         (COLUMNS, "(id, qty, price)", "id,price,qty", "'price' where the field list has 'qty'"),
         (COLUMNS, "(id, @qty, @price) SET qty = @qty, price = @price", "id,price,qty", "the field list has '@qty'"),
         ("id TEXT, qty TEXT, price TEXT", "", "id,price,qty", "could also be a record"),
-        ("id TEXT, qty TEXT, price TEXT", "", "id,price,quantity", "'quantity' is not a column"),
+        ("id TEXT, qty TEXT, price TEXT", "", "id,price,quantity", "the file has 'quantity'"),
     ] {
         let place = Place::new();
         place.file("in/a", &format!("{header}\n1,100,2\n"));
@@ -123,10 +124,15 @@ fn a_header_that_does_not_fit_rejects_its_file() {
 
 #[test]
 fn other_first_lines_do_not_reject_a_file() {
+    let commented = format!("{}id,price,qty\n1,100,2\n", "# comment\n".repeat(100));
+    let rejected = format!("{ERRORS} WHERE file_name IS NOT NULL");
     for (clauses, text, errors) in [
         ("", "\r\n\r\nid,price,qty\r\n1,100,2\r\n", 0),
         ("", "not,a,number\n1,2,100\n", 1),
-        ("", "Sales report\nid,qty,price\n1,2,100\n", 2),
+        ("", "Sales report\nid,qty,price\n1,2,100\n", 0),
+        ("", "\"Sales,2024\nid,price,qty\n1,100,2\n", 0),
+        ("", commented.as_str(), 0),
+        ("", "id,price,tax,qty\n1,100,7,2\n", 0),
         ("(id, @, qty, price)", "1,\"a\nid,x,price,qty\n\",2,100\n", 0),
         ("", "5,price,6\n1,2,100\n", 1),
         ("(id, @, @p, qty) SET price = @p", "id,unused,cost,qty\n1,0,100,2\n", 0),
@@ -136,6 +142,98 @@ fn other_first_lines_do_not_reject_a_file() {
         let place = Place::new();
         place.file("in/a", text);
         let rows = place.csv(&format!("{} SKIP ALL ERRORS; {START}; SELECT * FROM t", create(COLUMNS, clauses)));
-        assert_eq!((rows.as_str(), place.csv(ERRORS).lines().count() - 1), ("id,qty,price\n1,2,100\n", errors), "{text}");
+        assert_eq!((rows.as_str(), place.csv(&rejected).lines().count() - 1), ("id,qty,price\n1,2,100\n", errors), "{text}");
     }
+}
+
+/// A file of four rows in a random dialect. Their values are added to `expected`.
+fn random_csv(rng: &mut StdRng, first_id: usize, expected: &mut String) -> String {
+    let (delimiter, end) = ([",", ";", "|", ", ", "; "][rng.random_range(0..5)], ["\n", "\r\n"][rng.random_range(0..2)]);
+    let has_header = rng.random_bool(0.7);
+    let mut order = Vec::from_iter(0..if has_header { rng.random_range(3..5) } else { 3 });
+    let (mut lines, padding) = (vec![], delimiter.trim().repeat(order.len() - 1));
+    let is_export = delimiter.len() == 1 && rng.random_bool(0.4);
+    if has_header {
+        order.shuffle(rng);
+        lines.extend(is_export.then(|| format!("Report{padding}")));
+    }
+    let line = |cells: [&str; 4]| Vec::from_iter(order.iter().map(|at| cells[*at])).join(delimiter);
+    lines.extend(has_header.then(|| line(["S", "id", "n", "other"])));
+    for id in first_id..first_id + 4 {
+        // COPY may need --trim for quotes after spaces.
+        let texts = ["a", "é b", "k\\l", "\"c,d;e|f\"", "\"g\"\"h\"", "\"i\nj\""];
+        let text = texts[rng.random_range(0..if delimiter.len() == 1 { 6 } else { 3 })];
+        let number = rng.random_range(-99..99).to_string();
+        lines.push(line([text, &id.to_string(), &number, "x"]));
+        *expected += &format!("{text},{id},{number}\n");
+    }
+    lines.extend(vec![padding; if is_export { 2 } else { 0 }]);
+    format!("{}{}{end}", ["", "\u{feff}"][rng.random_range(0..2)], lines.join(end))
+}
+
+fn random_json(rng: &mut StdRng, first_id: usize, expected: &mut String) -> String {
+    let space = ["", " ", "\n  ", "\r\n\t"][rng.random_range(0..4)];
+    let objects = Vec::from_iter((first_id..first_id + 4).map(|id| {
+        let number = rng.random_range(-99..99);
+        let mut members =
+            [format!("\"ID\":{id}"), format!("\"n\":{number}"), r#""s":"}\u00e9""#.into(), r#""o":[{"n":1}]"#.into()];
+        members.shuffle(rng);
+        *expected += &format!("}}é,{id},{number}\n");
+        format!("{{{space}{}}}", members.join(&format!(",{space}")))
+    }));
+    let (open, between, close) =
+        [("", "\n", "\n"), ("", "", ""), ("[", ",", "]"), ("[\n", ",\n", "\n]\n")][rng.random_range(0..4)];
+    format!("{open}{}{close}", objects.join(between))
+}
+
+#[test]
+fn a_pipeline_reads_what_copy_reads() {
+    for format in ["csv", "json"] {
+        let (place, mut rng, mut expected) = (Place::new(), StdRng::seed_from_u64(3), "s,id,n\n".to_owned());
+        for file in 0..200 {
+            let random = if format == "csv" { random_csv } else { random_json };
+            place.file(&format!("in/{file}.{format}"), &random(&mut rng, 4 * file, &mut expected));
+        }
+        place.csv(&create("s TEXT, id INT, n INT", &format!("FORMAT {format}")));
+        for load in [START, "COPY t FROM 'in/*'"] {
+            assert_eq!(place.csv(&format!("TRUNCATE t; {load}; SELECT * FROM t ORDER BY id")), expected, "{format}: {load}");
+        }
+    }
+}
+
+#[test]
+fn folders_supply_the_fields_that_records_lack() {
+    let avro = r#"FORMAT AVRO SCHEMA '{"type": "record", "name": "r", "fields": [{"name": "id", "type": "int"}]}'"#;
+    let listed = "FORMAT PARQUET (id <- id, day <- day, @r <- region) SET region = @r";
+    let named = [("json", "FORMAT JSON"), ("parquet", "FORMAT PARQUET"), ("parquet", listed), ("avro", avro)];
+    for (extension, clauses) in named.into_iter().chain([("csv", ""), ("csv", "(day, id, region)")]) {
+        let place = Place::new();
+        for folder in ["id=x/day=2024-01-02/Region=e%2Fu", "day=__HIVE_DEFAULT_PARTITION__/region=07", "day=x/region=y"] {
+            place.file(&format!("in/{folder}/a.{extension}"), "\x02");
+            if extension != "avro" {
+                place.csv(&format!("COPY (SELECT 1 AS id) TO 'in/{folder}/a.{extension}'"));
+            }
+        }
+        place.csv(&format!("{} SKIP ALL ERRORS; {START}", create("id INT, day DATE, region TEXT NOT NULL", clauses)));
+        assert_eq!(place.csv("SELECT * FROM t ORDER BY region"), "id,day,region\n1,,07\n1,2024-01-02,e/u\n", "{clauses}");
+        assert!(place.csv(ERRORS).contains("folder 'day='"), "{clauses}");
+    }
+}
+
+#[test]
+fn a_long_json_file_gets_defaults_and_folders() {
+    let place = Place::new();
+    place.file("in/region=eu/a.json", &("{\"id\":1}\n".repeat(120_000) + "{\"id\":2,\"n\":null}\n{\"id\":3,\"n\":4}\n"));
+    place.csv(&create("id INT, n INT DEFAULT 7, region TEXT", "FORMAT JSON"));
+    for load in [START, "COPY t FROM 'in/*/*'"] {
+        let rows = place.csv(&format!("TRUNCATE t; {load}; SELECT DISTINCT * FROM t ORDER BY id"));
+        assert_eq!(rows, "id,n,region\n1,7,eu\n2,,eu\n3,4,eu\n", "{load}");
+    }
+}
+
+#[test]
+fn points_between_thousands_are_not_read_as_decimal_points() {
+    let place = Place::new();
+    place.file("in/a", "id;qty;price\n1;2;1.200\n2;2;950\n");
+    fails(&place.run(&format!("{}; {START}", create(COLUMNS, ""))), "thousands separators");
 }

@@ -180,3 +180,18 @@ fn the_budget_limits_the_size_of_a_record() {
     let seen = read(csv(&[]), format!("1,a\n2,\"b\n{}", format!("3,{}\n", "c".repeat(1000)).repeat(300)));
     assert_eq!((seen.len(), seen[1].1.as_str()), (302, "!2,\"b"));
 }
+
+#[test]
+fn notices_are_bounded_and_name_no_position() {
+    let notices = |format, implicit, text: &str| {
+        let decoder = decoder_with(format, implicit, &[], usize::MAX);
+        growth::Reading::whole(&decoder, text.as_bytes());
+        decoder.notices()
+    };
+    let unmapped = ["field 'x' is not loaded, because it matches no column"];
+    assert_eq!(notices(csv(&[]), true, "id,x,s\n1,2,3\n"), unmapped);
+    assert_eq!(notices(RecordFormat::Json, true, &"{\"ID\":1,\"x\":\n{\"y\":1}}\n".repeat(50)), unmapped);
+    let varying = String::from_iter((0..100).map(|key| format!("{{\"id\":1,\"s\":1,\"k{key}\":1}}\n")));
+    assert_eq!([true, false].map(|implicit| notices(RecordFormat::Json, implicit, &varying).len()), [32, 0]);
+    assert_eq!(["s,id\n1,2\n", "id,s\n1,2\n"].map(|text| notices(csv(&[("skip", "1")]), true, text).len()), [1, 0]);
+}
