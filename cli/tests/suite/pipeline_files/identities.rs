@@ -84,6 +84,11 @@ fn a_rotated_log_is_followed_even_to_a_name_that_is_not_selected() {
             rotate(&inbox, "app.log", "app.log.1");
             inbox.append("app.log", "5\n");
             assert_eq!((inbox.load().as_str(), inbox.errors()), ("1 2 3 4 5", vec![]), "{pattern}");
+            for (name, next) in [("app.log.3", "6\n"), ("app.log.4", "7\n")] {
+                rotate(&inbox, "app.log", name);
+                inbox.append("app.log", next);
+            }
+            assert_eq!(inbox.load(), "1 2 3 4 5 6 7", "{pattern}");
         }
     }
 }
@@ -160,4 +165,34 @@ fn skip_file_passes_over_the_present_bytes() {
 fn braces_that_match_nothing_are_refused() {
     let create = "CREATE PIPELINE q AS LOAD DATA FS 'in/{a,b}/*' INTO TABLE t";
     assert!(error(&Inbox::new("", "").place, create).contains("braces"));
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn an_upload_may_begin_again_or_fill_its_file_in_any_order() {
+    use std::os::unix::fs::FileExt;
+
+    let inbox = Inbox::new("", "");
+    let (_interrupted, parallel) = (inbox.append("a", "1\n2"), File::create(inbox.folder.join("b")).unwrap());
+    parallel.write_all_at(b"5\n", 1 << 16).unwrap();
+    assert_eq!(inbox.load(), "1");
+    fs::remove_file(inbox.folder.join("a")).unwrap();
+    inbox.load();
+    inbox.deliver("a", "1\n23\n");
+    parallel.write_all_at("0\n".repeat(1 << 15).as_bytes(), 0).unwrap();
+    drop(parallel);
+    assert!(inbox.load().ends_with(" 0 1 5 23"));
+}
+
+#[test]
+fn backups_and_swapped_contents_are_not_rotations() {
+    let inbox = Inbox::new("*.csv", r#"CONFIG '{"replaced_files": "load"}'"#);
+    for (a, b) in [("1\n", "2\n"), ("2\n", "1\n")] {
+        fs::write(inbox.folder.join("a.csv"), a).unwrap();
+        fs::write(inbox.folder.join("b.csv"), b).unwrap();
+        inbox.load();
+    }
+    inbox.deliver("a.csv.20270103", "2\n");
+    inbox.deliver("a.csv", "2\n3\n");
+    assert_eq!(inbox.load(), "1 1 2 2 3");
 }

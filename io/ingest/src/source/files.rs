@@ -52,6 +52,11 @@ pub(super) trait OpenFile: Send + Sync {
     fn verify(&self, is_exact: bool) -> Result<()>;
 
     fn writers(&self) -> Writers;
+
+    /// The first offset from one on that was never written, if the source can tell.
+    fn next_hole(&self, _from: u64) -> Option<u64> {
+        None
+    }
 }
 
 impl FileSource {
@@ -168,11 +173,14 @@ impl FileSource {
         self.read_verified(slice, cancel, |input| {
             let summed = Arc::new(Summed::new(input.clone(), &slice.start.prefix));
             let Some(Stop { bytes, next }) = read(summed.clone())? else { return Ok(None) };
-            // A single line may be a header that many files share.
-            let is_telling = !matches!(slice.start.resume, Resume::At(at) if at.lines < 2);
-            let head_bytes = slice.start.prefix.edges.filter(|_| is_telling).map_or(EDGE_BYTES, |edges| edges.head_bytes.into());
-            let edges = (self.files_can_grow() && bytes > 0).then(|| input.checked(|file| edges(&**file, bytes, head_bytes)));
             let whole = summed.sum().filter(|(length, _)| *length == bytes).map(|(_, sum)| sum);
+            let head_bytes = match slice.start.prefix.edges {
+                // The end of an object has just been read, whereas its head would cost a request.
+                _ if !self.files_can_grow() => whole.is_none().then_some(0),
+                Some(edges) if edges.head_bytes > 0 => Some(edges.head_bytes.into()),
+                _ => Some(EDGE_BYTES),
+            };
+            let edges = head_bytes.filter(|_| bytes > 0).map(|head_bytes| input.checked(|_| edges(&*summed, bytes, head_bytes)));
             Ok(Some(FilePosition { prefix: Fingerprint { bytes, edges: edges.transpose()?, whole }, resume: Resume::At(next) }))
         })
     }

@@ -187,6 +187,10 @@ impl OpenFile for LocalFile {
         Ok(bytes)
     }
 
+    fn next_hole(&self, from: u64) -> Option<u64> {
+        rustix::fs::seek(&self.file, rustix::fs::SeekFrom::Hole(from)).ok()
+    }
+
     fn writers(&self) -> Writers {
         Writers::of(&self.file)
     }

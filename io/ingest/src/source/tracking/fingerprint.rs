@@ -1,7 +1,7 @@
 //! Computes the checksums of a [`Fingerprint`].
 
 use std::io::{self, Read};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use crc32fast::Hasher;
 use parking_lot::Mutex;
@@ -53,12 +53,14 @@ pub struct Summed {
     file: Arc<dyn RemoteFile>,
     /// The length of the prefix, and its CRC.
     sum: Mutex<Option<(u64, Hasher)>>,
+    /// The last bytes of the file, once a read has included them.
+    tail: OnceLock<Vec<u8>>,
 }
 
 impl Summed {
     pub fn new(file: Arc<dyn RemoteFile>, prefix: &Fingerprint) -> Summed {
         let sum = if prefix.bytes == 0 { Some(Hasher::new()) } else { prefix.whole.map(Hasher::new_with_initial) };
-        Summed { file, sum: Mutex::new(sum.map(|sum| (prefix.bytes, sum))) }
+        Summed { file, tail: OnceLock::new(), sum: Mutex::new(sum.map(|sum| (prefix.bytes, sum))) }
     }
 
     /// The length of the prefix so far, and its CRC.
@@ -73,7 +75,14 @@ impl RemoteFile for Summed {
     }
 
     fn read(&self, from: u64, length: usize) -> io::Result<Vec<u8>> {
-        let bytes = self.file.read(from, length)?;
+        let (tail_start, is_last) = (self.size().saturating_sub(EDGE_BYTES), from.saturating_add(length as u64) == self.size());
+        let bytes = match self.tail.get() {
+            Some(tail) if is_last && from == tail_start => tail.clone(),
+            _ => self.file.read(from, length)?,
+        };
+        if is_last && let Some(tail) = tail_start.checked_sub(from).and_then(|at| bytes.get(at as usize..)) {
+            self.tail.get_or_init(|| tail.to_vec());
+        }
         if let Some((end, sum)) = &mut *self.sum.lock()
             && let Some(new) = end.checked_sub(from).and_then(|known| bytes.get(known as usize..))
         {

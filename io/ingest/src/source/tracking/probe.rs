@@ -46,6 +46,11 @@ impl<'a> Probe<'a> {
         Ok(self.input()?.file.writers())
     }
 
+    /// Whether a part after an offset has not been written, as during a parallel download.
+    pub fn has_hole(&self, from: u64) -> Result<bool> {
+        Ok(self.input()?.file.next_hole(from).is_some_and(|hole| hole < self.found.file.size))
+    }
+
     /// Its first few thousand bytes.
     pub fn head(&self) -> Result<&[u8]> {
         let read = || self.input()?.checked(|file| file.read(0, EDGE_BYTES as usize));
@@ -70,9 +75,13 @@ impl<'a> Probe<'a> {
 
     /// Whether it is long enough for a prefix, and has any edges that the prefix has.
     pub fn has_edges(&self, prefix: &Fingerprint) -> Result<bool> {
-        let is_possible = self.found.file.size >= prefix.bytes;
-        Ok(is_possible
-            && (prefix.edges.is_none() || self.has_head(prefix)? && self.input()?.checked(|file| has_edges(&**file, prefix))?))
+        match prefix.edges {
+            _ if self.found.file.size < prefix.bytes => Ok(false),
+            None => Ok(true),
+            // The head is read only once for all comparisons.
+            Some(edges) if edges.head_bytes > 0 && !self.has_head(prefix)? => Ok(false),
+            Some(_) => self.input()?.checked(|file| has_edges(&**file, prefix)),
+        }
     }
 
     /// Whether it starts with all bytes of a prefix; `None` if only their edges are known, and match.

@@ -1,7 +1,7 @@
 //! The changes that statements make to the known files. Each first follows the renames since the last batch.
 
-use stoa_ingest::Result;
 use stoa_ingest::internal::{FilePosition, Found, Resume};
+use stoa_ingest::{Error, Result};
 
 use super::Context;
 use super::identity::{Survey, Unread, Verdicts, fingerprint, survey};
@@ -27,12 +27,15 @@ pub(crate) fn skip(cx: &Context<'_>, is_named: &dyn Fn(&String) -> bool, change:
 
 /// Forgets the file with one of these names. Returns whether there is one.
 pub(crate) fn forget_named(cx: &Context<'_>, names: &[String], change: &mut Change) -> Result<bool> {
-    // The name in the status tables needs no listing, so it also works while the source is unreachable.
-    if let Some(known) = names.iter().find_map(|name| cx.state.files.get(name)) {
-        change.removed_files.push(known.clone());
-        return Ok(true);
+    let stored = names.iter().find_map(|name| cx.state.files.get(name));
+    match (forget(cx, &|known| names.contains(&known.file.name), change), stored) {
+        // Forgetting a file must also work while its source is unreachable.
+        (Err(Error::Unavailable(_) | Error::Denied(_)), Some(known)) => {
+            change.removed_files.push(known.clone());
+            Ok(true)
+        }
+        (listing, _) => Ok(listing?.iter().any(|found| names.contains(&found.file.name)) || stored.is_some()),
     }
-    Ok(forget(cx, &|known| names.contains(&known.file.name), change)?.iter().any(|found| names.contains(&found.file.name)))
 }
 
 pub(crate) fn forget_orphans(cx: &Context<'_>, change: &mut Change) -> Result<()> {

@@ -2,19 +2,20 @@
 //!
 //! 1. The same inode, which still starts with the consumed bytes. This covers renames and appends.
 //! 2. The same name, size and version, as after a move of the whole folder to another disk.
-//! 3. A copy of the consumed bytes, possibly compressed, whose original has just been truncated, or has vanished and is its [`Kin`].
-//! 4. A longer file of the same name that starts with them.
+//! 3. A longer file of the same name that starts with them.
+//! 4. A copy of the consumed bytes, possibly compressed, whose original has just been truncated, or has vanished and is its [`Kin`].
 //! 5. A shorter copy of a truncated log, whose last records were read between the copy and the truncation.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::path::Path;
+use std::time::SystemTime;
 
 use stoa_ingest::internal::{FileId, FilePosition, Fingerprint, Found, Probe, RecordPosition, Resume, State as Decoding};
 use stoa_ingest::{Error, Result};
 
 use super::Context;
-use super::kin::{Kin, split, stems};
+use super::kin::{Kin, series, split, stems, unpacked};
 use crate::pipelines::state::{Change, ErrorRow, FileState, KnownFile, Presence, Writing};
 
 /// A listing is not atomic, so a file counts as gone only if two in a row lack it. This bounds their number.
@@ -89,7 +90,7 @@ pub(super) fn vanished(name: &str, bytes: u64) -> ErrorRow {
 /// Removes the unread files that a listing has, under any name or as a likely copy. Returns whether any remain.
 pub(super) fn retain_lost(files: &mut Vec<&KnownFile>, listing: &[Found]) -> bool {
     if !files.is_empty() {
-        let kin = Kin::of(files.iter().copied());
+        let kin = Kin::of(files.iter().copied(), listing.iter().map(|found| &*found.file.name));
         let copied: HashSet<&str> =
             listing.iter().flat_map(|found| kin.originals(&found.file)).map(|known| &*known.file.name).collect();
         let present: HashSet<_> =
@@ -121,6 +122,8 @@ struct Matcher<'a, 'v> {
     truncated: BTreeMap<&'a str, Found>,
     /// The files without a predecessor so far.
     unmatched: Vec<(Found, Presence)>,
+    /// The earliest modification time in each [`series`] of followed files.
+    generations: HashMap<String, SystemTime>,
     verdicts: &'v mut Verdicts,
     out: Survey,
 }
@@ -146,7 +149,7 @@ impl<'a, 'v> Matcher<'a, 'v> {
         let displaced = displaced.map(|known| (known.file.name.as_str(), known)).collect();
         verdicts.retain(|name, _| unmatched.binary_search_by(|(found, _)| found.file.name.cmp(name)).is_ok());
         let out = Survey { listing, unread, updates: Updates::default() };
-        Matcher { cx, displaced, truncated: BTreeMap::new(), unmatched, verdicts, out }
+        Matcher { cx, displaced, truncated: BTreeMap::new(), unmatched, generations: HashMap::new(), verdicts, out }
     }
 
     fn listed(&self, name: &str) -> Option<&Found> {
@@ -171,15 +174,20 @@ impl<'a, 'v> Matcher<'a, 'v> {
             self.apply(&by_inode, Self::same_inode)?;
         }
         self.apply(&by_name, Self::same_version)?;
+        self.apply(&by_name, Self::longer)?;
         let is_rotated = |known: &&KnownFile| {
             self.truncated.contains_key(known.file.name.as_str())
                 || known.track().is_log && self.listed(&known.file.name).is_some()
         };
-        let (kin, rotated) = (Kin::of(self.missing()), Vec::from_iter(self.missing().filter(is_rotated)));
-        let others = |found: &Found| Vec::from_iter(rotated.iter().copied().filter(|known| known.file.name != found.file.name));
-        self.apply(&|found| [kin.originals(&found.file), others(found)].concat(), Self::copy)?;
-        self.apply(&by_name, Self::longer)?;
-        self.apply(&others, Self::shorter_copy)
+        let kin = Kin::of(self.missing(), self.unmatched.iter().map(|(found, _)| &*found.file.name));
+        let (logs, exports): (Vec<_>, Vec<_>) = self.missing().filter(is_rotated).partition(|known| known.track().is_log);
+        // Their copies can have any name. But of two overwritten files, one may get the old contents of the other by chance.
+        let rotated = |found: &Found| {
+            let exports = if state.files.contains_key(&found.file.name) { &[] } else { &exports[..] };
+            Vec::from_iter(logs.iter().chain(exports).copied().filter(|known| known.file.name != found.file.name))
+        };
+        self.apply(&|found| [kin.originals(&found.file), rotated(found)].concat(), Self::copy)?;
+        self.apply(&rotated, Self::shorter_copy)
     }
 
     /// Adds the files that the source does not select, but to whose names a missing file may have been rotated.
@@ -232,6 +240,15 @@ impl<'a, 'v> Matcher<'a, 'v> {
 
     fn inherit(&mut self, known: &KnownFile, mut row: KnownFile, found: &Found, presence: Presence) {
         self.displaced.remove(known.file.name.as_str());
+        if presence == Presence::Followed {
+            let earliest = self.generations.entry(series(&found.file.name)).or_insert(found.modified);
+            *earliest = found.modified.min(*earliest);
+        }
+        // Under a name of its own, a replacement is a new delivery.
+        let [old, new] = [&known.file, &found.file].map(|file| split(&file.name).1.split('.').next());
+        if row.state == FileState::Changed && presence == Presence::Listed && old != new {
+            row = KnownFile::new(found);
+        }
         row.file.name.clone_from(&found.file.name);
         let track = row.track_mut();
         (track.id, track.presence) = (found.id, presence);
@@ -265,8 +282,7 @@ impl<'a, 'v> Matcher<'a, 'v> {
             probe.has_edges(&prefix)?
         } else {
             // Without a creation time, equal contents may be a new delivery that got the inode number of the last one.
-            (has_grown || found.id.born.is_some())
-                && self.has_prefix(prefix, found, probe)?.unwrap_or(has_grown || known.track().is_log)
+            (has_grown || found.id.born.is_some()) && self.has_prefix(prefix, found, probe)? != Some(false)
         };
         if !is_same {
             self.truncated.insert(&known.file.name, found.clone());
@@ -293,6 +309,12 @@ impl<'a, 'v> Matcher<'a, 'v> {
         let mut row = match self.same_version(known, found, probe)? {
             Some(row) => row,
             None if prefix.bytes == 0 => return Ok(None),
+            // Unpacking keeps the modification time.
+            None if unpacked(&known.file.name) == found.file.name && known.file.version == found.file.version => {
+                let mut row = KnownFile { file: found.file.clone(), ..known.clone() };
+                row.track_mut().position.prefix = probe.fingerprint()?;
+                return Ok(Some(row));
+            }
             None if self.has_prefix(prefix, found, probe)? != Some(false) => known.clone(),
             None => {
                 let Some(continues) = probe.unpacks_to(&prefix)? else { return Ok(None) };
@@ -329,12 +351,20 @@ impl<'a, 'v> Matcher<'a, 'v> {
     }
 
     fn longer(&mut self, known: &KnownFile, found: &Found, probe: &Probe<'_>) -> Result<Option<KnownFile>> {
-        let is_longer = !known.is_gone() && found.file.size > known.file.size;
+        let (track, has_grown) = (known.track(), found.file.size > known.file.size);
+        let is_longer = if known.is_gone() {
+            // An interrupted upload has begun again.
+            has_grown && track.is_log && (track.writing == Writing::Open || known.unread(&known.file) > 0)
+        } else {
+            // An editor may have removed a bad record from the end of a log.
+            has_grown || track.writing == Writing::Reopened
+        };
         Ok((is_longer && self.has_prefix(known.prefix(), found, probe)? != Some(false)).then(|| known.clone()))
     }
 
     fn shorter_copy(&mut self, known: &KnownFile, found: &Found, probe: &Probe<'_>) -> Result<Option<KnownFile>> {
-        if !known.track().is_log || found.file.size >= known.prefix().bytes || !probe.has_head(&known.prefix())? {
+        let is_truncated_log = known.track().is_log && known.rows > 0 && self.truncated.contains_key(known.file.name.as_str());
+        if !is_truncated_log || found.file.size >= known.prefix().bytes || !probe.has_head(&known.prefix())? {
             return Ok(None);
         }
         probe.check_unchanged()?;
@@ -346,17 +376,23 @@ impl<'a, 'v> Matcher<'a, 'v> {
     /// `missed` are the known files that the previous listing lacked too.
     fn finish(mut self, missed: &BTreeSet<&str>) -> Survey {
         let takes_empty_files = self.cx.source.policy().takes_empty_files;
-        self.unmatched.retain(|(found, presence)| *presence == Presence::Listed && (found.file.size > 0 || takes_empty_files));
-        for (found, _) in std::mem::take(&mut self.unmatched) {
+        // A log may have been rotated several times since the last poll.
+        let is_later =
+            |found: &Found| self.generations.get(&series(&found.file.name)).is_some_and(|time| found.modified >= *time);
+        self.unmatched.retain(|(found, presence)| {
+            (*presence == Presence::Listed || is_later(found)) && (found.file.size > 0 || takes_empty_files)
+        });
+        for (found, presence) in std::mem::take(&mut self.unmatched) {
             // A file that was read without yielding a row can be read again without duplicates.
             let replaced = self.displaced.get(found.file.name.as_str()).filter(|old| old.rows > 0 || old.batch == 0);
-            let known = match (self.out.updates.put.get(&found.file.name), replaced) {
+            let mut known = match (self.out.updates.put.get(&found.file.name), replaced) {
                 (Some(rest), _) => rest.clone(),
-                (None, Some(old)) => {
+                (None, Some(old)) if presence == Presence::Listed => {
                     KnownFile { state: FileState::Changed, rows: old.rows, batch: old.batch, ..KnownFile::new(&found) }
                 }
-                (None, None) => KnownFile::new(&found),
+                (None, _) => KnownFile::new(&found),
             };
+            known.track_mut().presence = presence;
             self.out.unread.push(Unread { found, known, is_new: true, error: None });
         }
         for mut known in Vec::from_iter(self.missing().filter(|known| missed.contains(known.file.name.as_str())).cloned()) {

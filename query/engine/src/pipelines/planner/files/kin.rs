@@ -1,12 +1,14 @@
 //! Which names suggest that a file is a copy of another. Equal contents alone do not, because two deliveries can be equal.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use stoa_ingest::FileVersion;
 
 use crate::pipelines::state::KnownFile;
 
 const SEPARATORS: [char; 3] = ['.', '-', '_'];
+/// A name that more files share says nothing without their size.
+const MAX_NAMESAKES: usize = 8;
 
 /// The folder and the name in it.
 pub(super) fn split(name: &str) -> (&str, &str) {
@@ -21,42 +23,80 @@ pub(super) fn stems(name: &str) -> impl Iterator<Item = &str> {
 /// `app.log` for `app.log.1` and `app.log.2.gz`.
 fn unnumbered(name: &str) -> &str {
     let is_generation = |(stem, number): &(&str, &str)| stem.contains('.') && number.parse::<u8>().is_ok();
-    name.trim_end_matches(".gz").rsplit_once('.').filter(is_generation).map_or(name, |(stem, _)| stem)
+    unpacked(name).rsplit_once('.').filter(is_generation).map_or(name, |(stem, _)| stem)
 }
 
-/// Folders that differ only in digits, or in a Hive value, hold different deliveries.
-fn may_move(from: &str, to: &str) -> bool {
-    let [old_letters, new_letters] = [from, to].map(|folder| folder.bytes().filter(|byte| !byte.is_ascii_digit()));
-    let [old_values, new_values] = [from, to].map(|folder| folder.split('/').filter(|part| part.contains('=')));
-    from == to || !old_letters.eq(new_letters) && (!to.contains('=') || old_values.eq(new_values))
+/// A name without the extension of its compression.
+pub(super) fn unpacked(name: &str) -> &str {
+    name.trim_end_matches(".gz").trim_end_matches(".zst")
 }
+
+/// What the members of a series have in common: a path without digits and hexadecimal IDs.
+pub(super) fn series(path: &str) -> String {
+    let is_id =
+        |part: &str| part.contains(|c: char| c.is_ascii_digit()) && part.chars().all(|c| c.is_ascii_hexdigit() || c == '-');
+    let parts = unpacked(path).split('/').map(|part| if is_id(part) { "" } else { part });
+    parts.flat_map(|part| part.chars().filter(|c| !c.is_ascii_digit()).chain(['/'])).collect()
+}
+
+/// The folders of a series, and those with different Hive values, hold different deliveries.
+pub(super) fn may_move(from: &str, to: &str) -> bool {
+    let [old_values, new_values] = [from, to].map(|folder| folder.split('/').filter(|part| part.contains('=')));
+    from == to || (!to.contains('=') || old_values.eq(new_values)) && series(from) != series(to)
+}
+
+type Files<'a> = Vec<&'a KnownFile>;
 
 /// Known files by the names that their copies would have.
 #[derive(Default)]
 pub(super) struct Kin<'a> {
-    by_name_and_size: HashMap<(&'a str, u64), Vec<&'a KnownFile>>,
-    by_stem: HashMap<&'a str, Vec<&'a KnownFile>>,
+    /// The files with one name, by size and then by the series of their folder.
+    by_name: HashMap<&'a str, HashMap<u64, HashMap<String, Files<'a>>>>,
+    /// By [`unnumbered`] name.
+    by_stem: HashMap<&'a str, Files<'a>>,
+    /// By path without its extension.
+    by_base: HashMap<&'a str, Files<'a>>,
 }
 
 impl<'a> Kin<'a> {
-    pub fn of(files: impl Iterator<Item = &'a KnownFile>) -> Kin<'a> {
+    /// An index of those `files` that may be the original of one of `copies`.
+    pub fn of<'c>(files: impl Iterator<Item = &'a KnownFile>, copies: impl Iterator<Item = &'c str>) -> Kin<'a> {
+        let wanted: HashSet<&str> = copies.map(|path| split(path).1).flat_map(|name| stems(name).chain([name])).collect();
         let mut kin = Kin::default();
         for known in files {
-            let name = split(&known.file.name).1;
-            kin.by_name_and_size.entry((name, known.file.size)).or_default().push(known);
-            kin.by_stem.entry(unnumbered(name)).or_default().push(known);
+            let (path, (folder, name)) = (&known.file.name, split(&known.file.name));
+            if wanted.contains(name.split('.').next().unwrap_or(name)) {
+                kin.by_name
+                    .entry(name)
+                    .or_default()
+                    .entry(known.file.size)
+                    .or_default()
+                    .entry(series(folder))
+                    .or_default()
+                    .push(known);
+                kin.by_stem.entry(unnumbered(name)).or_default().push(known);
+                kin.by_base.entry(path.rsplit_once('.').map_or(path, |(base, _)| base)).or_default().push(known);
+            }
         }
         kin
     }
 
-    /// Those with the name and size of a file in another folder, and those to whose name it adds a suffix.
-    pub fn originals<'s>(&'s self, file: &'s FileVersion) -> Vec<&'a KnownFile> {
-        let (folder, name) = split(&file.name);
-        let moved: &HashMap<(&str, u64), Vec<&'a KnownFile>> = &self.by_name_and_size;
-        let all = moved.get(&(name, file.size)).into_iter().chain(stems(name).filter_map(|stem| self.by_stem.get(stem)));
-        all.flatten()
-            .copied()
-            .filter(|known| known.file.name != file.name && may_move(split(&known.file.name).0, folder))
-            .collect()
+    /// Those with the name of a file in another folder, those to whose name it adds a suffix, and those that it packs or unpacks.
+    pub fn originals(&self, file: &FileVersion) -> Files<'a> {
+        let (path, (folder, name), mut all) = (file.name.as_str(), split(&file.name), Files::new());
+        if let Some(sizes) = self.by_name.get(name) {
+            let (own, few) = (series(folder), sizes.iter().take(if sizes.len() <= MAX_NAMESAKES { MAX_NAMESAKES } else { 0 }));
+            let folders =
+                sizes.get(&file.size).into_iter().chain(few.filter(|(size, _)| **size < file.size).map(|(_, folders)| folders));
+            all.extend(folders.flatten().filter(|(series, _)| **series != own).flat_map(|(_, files)| files));
+        }
+        all.extend(stems(name).filter_map(|stem| self.by_stem.get(stem)).flatten());
+        if unpacked(path) == path {
+            all.extend(self.by_base.get(path).into_iter().flatten().filter(|known| unpacked(&known.file.name) == path));
+        } else {
+            all.extend(stems(path).filter_map(|base| self.by_base.get(base)).flatten());
+        }
+        all.retain(|known| known.file.name != path && may_move(split(&known.file.name).0, folder));
+        all
     }
 }

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 
-use identity::{Survey, Updates, Verdicts};
+use identity::{Survey, Unread, Updates, Verdicts};
 use readiness::{Assessor, Pending, Readable};
 use stoa_files::Cancel;
 use stoa_ingest::internal::{FileSlice, Found, OnReplace, Probe, Slice, SliceProgress};
@@ -25,7 +25,7 @@ use unreadable::Unreadable;
 
 use super::{Batch, Limits, Mode};
 use crate::PipelineStatus;
-use crate::pipelines::state::{Change, ErrorRow, FileState, KnownFile, ListingStart, State};
+use crate::pipelines::state::{Change, ErrorRow, FileState, KnownFile, ListingStart, Presence, State};
 use crate::pipelines::{Pipeline, now};
 
 /// How long a foreground run waits for files that keep changing.
@@ -38,6 +38,8 @@ const MAX_LISTING_PAUSE: Duration = Duration::from_secs(10);
 const MAX_LISTED: usize = 100_000;
 /// An ordered listing includes at least so many processed files, among which it finds late arrivals and appends.
 const LOOK_BACK: usize = 100;
+/// How long an ordered listing waits for an empty file to be written.
+const EMPTY_FILE_WAIT: Duration = Duration::from_hours(24);
 const REPLACED: &str = "the file changed after it was processed, and its new contents are not loaded: ALTER PIPELINE ... DROP FILE \
                         loads them, SKIP FILE discards them, and the CONFIG key replaced_files decides for all files";
 
@@ -146,6 +148,7 @@ impl FileBacklog {
         let Survey { listing, unread, updates } = identity::survey(&cx, &mut self.verdicts)?;
         let pause = (began.elapsed() * LISTING_PAUSE).min(MAX_LISTING_PAUSE);
         (self.listed_at, self.updates, self.stops_on_replace) = (began, updates, policy.on_replace == OnReplace::Stop);
+        self.follow_run(&unread);
         let (mut before, mut assessor) = (std::mem::take(&mut self.pending), Assessor::new(&cx, self.mode, began, clock));
         self.note_vanished(&cx, &before, &listing)?;
         let mut failed = vec![];
@@ -168,10 +171,22 @@ impl FileBacklog {
         Ok(())
     }
 
+    /// Keeps the files of a foreground run in it when they are renamed.
+    fn follow_run(&mut self, unread: &[Unread]) {
+        let Some((_, names)) = &mut self.run else { return };
+        let own = HashSet::<_>::from_iter(names.iter().filter_map(|name| Some(self.pending.get(name)?.found.id)));
+        let kept = unread.iter().map(|unread| &unread.found).filter(|found| found.id.inode.is_some() && own.contains(&found.id));
+        names.extend(kept.map(|found| found.file.name.clone()));
+    }
+
     /// Reports the new files that were removed before they could be read.
     fn note_vanished(&mut self, cx: &Context<'_>, before: &BTreeMap<String, Pending>, listing: &[Found]) -> Result<()> {
         let at = |name: &str| listing.binary_search_by(|found| found.file.name.as_str().cmp(name));
-        let is_missing = |old: &&Pending| old.is_new && !at(old.name()).is_ok_and(|at| listing[at].id == old.found.id);
+        let is_missing = |old: &&Pending| {
+            old.is_new
+                && old.known.track().presence == Presence::Listed
+                && !at(old.name()).is_ok_and(|at| listing[at].id == old.found.id)
+        };
         let mut missing = Vec::from_iter(before.values().filter(is_missing).map(|old| &old.known));
         if self.mode == Mode::Inspect || !identity::retain_lost(&mut missing, listing) {
             return Ok(());
@@ -209,7 +224,13 @@ impl FileBacklog {
     }
 
     fn later_start(&self, cx: &Context<'_>, listing: &[Found]) -> Option<(ListingStart, bool)> {
-        let processed = listing.iter().take_while(|found| !self.pending.contains_key(&found.file.name)).count();
+        let is_unwritten = |found: &Found| {
+            found.file.size == 0
+                && !cx.source.policy().takes_empty_files
+                && !found.touched.elapsed().is_ok_and(|age| age > EMPTY_FILE_WAIT)
+        };
+        let processed =
+            listing.iter().take_while(|found| !self.pending.contains_key(&found.file.name) && !is_unwritten(found)).count();
         let last = processed.checked_sub(LOOK_BACK + 1)?;
         Some((ListingStart { selection: cx.selection, after: listing[last].file.name.clone() }, last >= LOOK_BACK))
     }

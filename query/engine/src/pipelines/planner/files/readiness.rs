@@ -1,7 +1,7 @@
 //! Decides when a file may be read, and when its end also ends a record.
 
 use std::cell::OnceCell;
-use std::collections::HashSet;
+use std::collections::{HashMap, HashSet};
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -10,7 +10,7 @@ use stoa_ingest::internal::{FileSlice, Found, Probe, Writers};
 use stoa_ingest::source::FolderEvents;
 
 use super::identity::Unread;
-use super::kin::Kin;
+use super::kin::{Kin, may_move, split};
 use super::{Context, Framing, Mode};
 use crate::pipelines::state::{FileState, KnownFile, Writing};
 
@@ -24,6 +24,8 @@ const COPY_SETTLE: Duration = Duration::from_secs(5);
 const HOLD: Duration = Duration::from_mins(1);
 /// The same if both apply.
 const LONG_HOLD: Duration = Duration::from_mins(10);
+/// Bounds the comparisons among equal new files.
+const MAX_EQUAL: usize = 64;
 
 /// How much of a file may be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,7 +67,11 @@ impl Pending {
     }
 
     pub fn slice(&self) -> FileSlice {
-        let (file, start) = (self.found.file.clone(), self.known.track().position);
+        let (file, mut start) = (self.found.file.clone(), self.known.track().position);
+        // A head without a row may be a header that many files share, so the reader takes a longer one.
+        if let Some(edges) = start.prefix.edges.as_mut().filter(|_| self.known.rows == 0) {
+            (edges.head_bytes, edges.head) = (0, stoa_columnstore::checksum(&[]));
+        }
         FileSlice { file, inode: self.found.id.inode, start, is_complete: self.readable == Readable::All }
     }
 }
@@ -79,13 +85,15 @@ pub(super) struct Assessor<'a> {
     clock: SystemTime,
     /// The known files that may be being copied: by name, and the logs.
     originals: OnceCell<(Kin<'a>, Vec<&'a KnownFile>)>,
+    /// The names of the new files, by size and version.
+    new: HashMap<(u64, String), Vec<String>>,
     /// The heads of the new files that are read while they are incomplete.
     heads: HashSet<Vec<u8>>,
 }
 
 impl<'a> Assessor<'a> {
     pub fn new(cx: &'a Context<'a>, mode: Mode, listed_at: Instant, clock: SystemTime) -> Assessor<'a> {
-        Assessor { cx, mode, listed_at, clock, originals: OnceCell::new(), heads: HashSet::new() }
+        Assessor { cx, mode, listed_at, clock, originals: OnceCell::new(), new: HashMap::new(), heads: HashSet::new() }
     }
 
     fn age(&self, time: SystemTime) -> Duration {
@@ -93,8 +101,11 @@ impl<'a> Assessor<'a> {
     }
 
     /// Continues the observation of a file. The clock of its writer counts only at first sight.
-    pub fn observe(&self, Unread { found, mut known, is_new, .. }: Unread, before: Option<Pending>) -> Pending {
+    pub fn observe(&mut self, Unread { found, mut known, is_new, .. }: Unread, before: Option<Pending>) -> Pending {
         let (now, before) = (Instant::now(), before.filter(|before| before.found.id == found.id && before.is_new == is_new));
+        if is_new {
+            self.new.entry((found.file.size, found.file.version.clone())).or_default().push(found.file.name.clone());
+        }
         let (size, writing) = match &before {
             Some(before) => (before.found.file.size, before.known.track().writing),
             None => (known.file.size, known.track().writing),
@@ -161,7 +172,10 @@ impl<'a> Assessor<'a> {
         } else if self.cx.framing != Framing::Binary && !pending.is_drained && !is_damaged(&pending.known) {
             // A file that is written quickly is loaded in one piece.
             let is_due = is_settled || pending.is_changing && pending.first_seen + SETTLE <= self.listed_at;
-            if (!pending.is_new || is_due && !self.is_being_copied(&found, &probe)?) && !probe.is_compressed()? {
+            if (!pending.is_new || is_due && !self.is_being_copied(&found, &probe)?)
+                && !probe.is_compressed()?
+                && !probe.has_hole(pending.known.prefix().bytes)?
+            {
                 pending.readable = Readable::Records;
             }
         }
@@ -193,11 +207,29 @@ impl<'a> Assessor<'a> {
         if self.mode == Mode::Inspect || is_local && self.age(found.touched) > COPY_SETTLE {
             return Ok(false);
         }
+        let (folder, name) = split(&found.file.name);
+        let equal = self.new.get(&(found.file.size, found.file.version.clone())).filter(|_| found.file.size > 0);
+        if equal
+            .into_iter()
+            .flatten()
+            .take(MAX_EQUAL)
+            .map(|path| split(path))
+            .any(|(other, own)| own == name && other != folder && may_move(other, folder))
+        {
+            return Ok(true);
+        }
         let present = || self.cx.state.files_after(self.cx.after).filter(|known| !known.is_gone());
-        let (kin, logs) =
-            self.originals.get_or_init(|| (Kin::of(present()), present().filter(|known| known.track().is_log).collect()));
+        let (kin, logs) = self.originals.get_or_init(|| {
+            (
+                Kin::of(present(), self.new.values().flatten().map(String::as_str)),
+                present().filter(|known| known.track().is_log).collect(),
+            )
+        });
         for known in kin.originals(&found.file) {
-            if known.has_version(&found.file) || probe.has_head(&known.prefix())? || is_local && probe.is_compressed()? {
+            if !is_local && known.file.size == found.file.size
+                || probe.has_head(&known.prefix())?
+                || is_local && probe.is_compressed()?
+            {
                 return Ok(true);
             }
         }
