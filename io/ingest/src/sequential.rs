@@ -14,12 +14,18 @@ pub(crate) struct Sequential {
     /// The bytes that were not requested yet.
     unread: Range<u64>,
     request: u64,
+    max_request: u64,
     buffer: Cursor<Vec<u8>>,
 }
 
 impl Sequential {
     pub fn new(file: Arc<dyn RemoteFile>, range: Range<u64>) -> Sequential {
-        Sequential { file, unread: range, request: REQUEST, buffer: Cursor::default() }
+        Sequential { file, unread: range, request: REQUEST, max_request: REQUEST, buffer: Cursor::default() }
+    }
+
+    /// Limits all requests, and thus the buffer.
+    pub fn limited_to(self, bytes: u64) -> Sequential {
+        Sequential { request: bytes, max_request: bytes, ..self }
     }
 
     /// Limits the first request, for a caller that may want no more.
@@ -33,7 +39,7 @@ impl Read for Sequential {
         let length = self.request.min(self.unread.end.saturating_sub(self.unread.start));
         if length > 0 && self.buffer.position() == self.buffer.get_ref().len() as u64 {
             self.buffer = Cursor::new(self.file.read(self.unread.start, length as usize)?);
-            (self.unread.start, self.request) = (self.unread.start + length, REQUEST);
+            (self.unread.start, self.request) = (self.unread.start + length, self.max_request);
         }
         self.buffer.read(out)
     }

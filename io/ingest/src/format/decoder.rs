@@ -177,8 +177,9 @@ impl Decoder {
     /// `None` if the file can only be read when it is complete.
     fn decode(&self, input: &FileInput, part: Part<'_>, threads: usize, sink: &mut dyn RecordSink) -> Result<Option<Stop>> {
         let (fields, name) = (&*self.fields.for_file(part.name), part.name);
-        let _request = fields.memory.reserve(part.size.min(fields.memory.request()) as usize)?;
-        let open = |options| part.open_text(input, &options).map_err(|error| unreadable(name, &error));
+        let request = fields.memory.request();
+        let _buffer = fields.memory.reserve(part.size.min(request) as usize)?;
+        let open = |options| part.open_text(input, &options, request).map_err(|error| unreadable(name, &error));
         let after_records = |lines| Stop { bytes: part.size, next: RecordPosition { lines, ..RecordPosition::default() } };
         Ok(Some(match &self.format {
             _ if part.size == 0 => after_records(0),
@@ -186,7 +187,8 @@ impl Decoder {
                 let Some(OpenText { head, text, storage }) = open(csv.options(&self.cancel))? else { return Ok(None) };
                 // A skipped prefix may be too short to show the format of its file.
                 let whole = Part { size: input.size(), ..part };
-                let longer = (!part.is_complete && part.is_prefix).then(|| whole.open_text(input, &csv.options(&self.cancel)));
+                let longer =
+                    (!part.is_complete && part.is_prefix).then(|| whole.open_text(input, &csv.options(&self.cancel), request));
                 let head = longer.and_then(|open| open.ok()?).map_or(head, |open| open.head);
                 let detected = csv.for_file(fields, &head, part).map_err(|reason| unreadable(name, &reason))?;
                 let Some(csv) = detected else { return Ok(None) };
@@ -202,7 +204,7 @@ impl Decoder {
             Format::Parquet | Format::Avro(_) if !part.is_complete => return Ok(None),
             Format::Parquet => parquet::read(input.clone(), name, threads, Mapper { fields, sink }).map(|()| after_records(0))?,
             Format::Avro(avro) => {
-                let mut bytes = Sequential::new(input.clone(), 0..part.size);
+                let mut bytes = Sequential::new(input.clone(), 0..part.size).limited_to(request);
                 after_records(avro.read_file(&mut bytes, name, part.from.lines, Mapper { fields, sink })?)
             }
         }))

@@ -34,11 +34,11 @@ pub(super) struct OpenText {
 
 impl Part<'_> {
     /// `None` if no record can be trusted before the file is complete.
-    pub fn open_text(&self, input: &FileInput, options: &Options) -> io::Result<Option<OpenText>> {
+    pub fn open_text(&self, input: &FileInput, options: &Options, request: u64) -> io::Result<Option<OpenText>> {
         if !self.is_complete && self.needs_its_end(input)? {
             return Ok(None);
         }
-        let bytes = Sequential::new(input.clone(), 0..self.size);
+        let bytes = Sequential::new(input.clone(), 0..self.size).limited_to(request);
         let bytes = if self.from.text > 0 { bytes.starting_with(HEAD_BYTES + 4) } else { bytes };
         let ((mut text, storage), mut head) = (open_text(Box::new(bytes), options)?, vec![]);
         if !self.is_complete && storage == TextStorage::Encoded {
@@ -46,7 +46,7 @@ impl Part<'_> {
         }
         (&mut text).take(HEAD_BYTES).read_to_end(&mut head)?;
         if let (TextStorage::Plain(mark), 1..) = (storage, self.from.text) {
-            text = Box::new(Sequential::new(input.clone(), self.from.text.saturating_add(mark)..self.size));
+            text = Box::new(Sequential::new(input.clone(), self.from.text.saturating_add(mark)..self.size).limited_to(request));
         } else {
             text = Box::new(Cursor::new(head.clone()).chain(text));
             io::copy(&mut (&mut text).take(self.from.text), &mut io::sink())?;
