@@ -11,9 +11,12 @@ use url::Url;
 use crate::{Error, Result};
 
 const KAFKA_PORT: u16 = 9092;
+const ANY_BROKER: &str = "kafka://*.";
+const WILDCARDS: &str = "wildcards are not supported, except in kafka://*.DOMAIN:PORT: an entry covers everything below it";
 const FORMS: &str = "expected kafka://HOST:PORT[/TOPIC], s3://BUCKET[/PREFIX] or http(s)://HOST[:PORT][/PATH]";
 
 /// An entry of `--pipeline-sources`. It covers its path and everything below it. Host names are compared, never resolved.
+/// In `kafka://*.domain:port`, the asterisk stands for one or more labels.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AllowedSource {
     /// `scheme://host:port` or `s3://bucket`.
@@ -25,8 +28,23 @@ pub struct AllowedSource {
 impl AllowedSource {
     fn covers(&self, origin: &str, path: &str) -> bool {
         let is_below = |rest: &str| self.path.is_empty() || rest.is_empty() || rest.starts_with('/');
-        self.origin == origin && path.strip_prefix(&self.path).is_some_and(is_below)
+        self.covers_origin(origin) && path.strip_prefix(&self.path).is_some_and(is_below)
     }
+
+    fn covers_origin(&self, origin: &str) -> bool {
+        let Some(domain) = self.origin.strip_prefix(ANY_BROKER) else { return self.origin == origin };
+        let labels = origin.strip_prefix("kafka://").and_then(|address| address.strip_suffix(domain)?.strip_suffix('.'));
+        labels.is_some_and(are_labels)
+    }
+}
+
+fn are_labels(text: &str) -> bool {
+    text.split('.').all(|label| !label.is_empty() && label.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c)))
+}
+
+/// A resolver takes a name that ends with a number for an IP address.
+fn is_domain(text: &str) -> bool {
+    are_labels(text) && text.rsplit('.').next().is_some_and(|last| last.starts_with(|c: char| c.is_ascii_alphabetic()))
 }
 
 impl FromStr for AllowedSource {
@@ -35,8 +53,8 @@ impl FromStr for AllowedSource {
     /// Errors do not repeat the text, which may contain a password.
     fn from_str(text: &str) -> std::result::Result<AllowedSource, String> {
         let text = text.trim();
-        if text.contains('*') {
-            return Err("wildcards are not supported: an entry covers everything below it".into());
+        if text.strip_prefix(ANY_BROKER).unwrap_or(text).contains('*') {
+            return Err(WILDCARDS.into());
         }
         if let Some(location) = text.strip_prefix("s3://") {
             let (bucket, prefix) = split_bucket(location).ok_or(FORMS)?;
@@ -48,6 +66,9 @@ impl FromStr for AllowedSource {
         };
         if !url.username().is_empty() || url.password().is_some() || url.query().is_some() || url.fragment().is_some() {
             return Err("a user name, password, query or fragment is not allowed".into());
+        }
+        if host.strip_prefix("*.").is_some_and(|domain| !is_domain(domain)) {
+            return Err("a wildcard must be followed by a domain name".into());
         }
         // Servers may decode a path or drop its parameters before they resolve `..`.
         if url.path().contains(['%', ';']) {
@@ -110,7 +131,7 @@ impl SourceAccess {
         self.check(&parsed.origin, topic)
     }
 
-    /// Checks the URL of an S3 endpoint or a schema registry.
+    /// Checks the URL of an S3 endpoint, a schema registry or a token endpoint.
     ///
     /// # Errors
     /// If it is malformed or not allowed.
@@ -198,4 +219,29 @@ fn resolve_links(path: &Path) -> PathBuf {
         Some(resolved)
     };
     path.ancestors().find_map(resolve).unwrap_or_else(|| path.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_wildcard_stands_for_whole_labels() {
+        let entry: AllowedSource = "kafka://*.Kafka.test/t".parse().unwrap();
+        assert_eq!(entry.to_string().parse().as_ref(), Ok(&entry));
+        let access = SourceAccess::only(Arc::default(), [entry].into());
+        for broker in ["b-1.kafka.test", "B1.eu.KAFKA.test:9092"] {
+            access.check_broker(broker, "t").unwrap();
+            assert!(access.check_broker(broker, "u").is_err());
+        }
+        for broker in "kafka.test .kafka.test a..kafka.test akafka.test a.kafka.test.x a.kafka.test:19092 *.kafka.test".split(' ')
+        {
+            assert!(access.check_broker(broker, "t").is_err(), "{broker}");
+        }
+        assert!(access.check_url("http://a.kafka.test:9092/t").is_err());
+        for address in "* *:1 *. *.:1 b*.test *b.test a.*.test *.*.test *.test:* *.test/* *.0.0.1 *.0x1 *.a@test".split(' ') {
+            assert!(format!("kafka://{address}").parse::<AllowedSource>().is_err(), "{address}");
+        }
+        assert!("https://*.kafka.test".parse::<AllowedSource>().is_err());
+    }
 }
