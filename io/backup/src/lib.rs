@@ -40,6 +40,12 @@ pub use remote::document::get_document;
 pub use remote::{RemoteFile, bucket, list as list_files, list_cancellable as list_files_cancellable};
 pub use remove::Removed;
 
+/// Items for the other crates of Stoa. They may change in any release.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::remote::document::post_form;
+}
+
 /// The file that makes a backup of a data directory whole.
 pub const MANIFEST: &str = "manifest";
 /// The file that makes a backup of a cluster whole.

@@ -7,15 +7,17 @@
 
 mod chunk;
 mod config;
+mod login;
 mod native;
 mod pool;
 mod read;
 mod state;
+mod truncation;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use stoa_ingest::internal::{self, ChunkSink, Request, read_values};
+use stoa_ingest::internal::{self, ChunkSink, LeaderEpochs, LogPosition, Request, read_values};
 use stoa_ingest::source::kafka::{Cancelled, Client, MessageSink, Settings, TopicState, use_client};
 use stoa_ingest::{OffsetRange, Result, SliceProgress};
 
@@ -35,7 +37,17 @@ impl Client for Librdkafka {
     }
 
     fn state(&self, settings: &Arc<Settings>, cancelled: Cancelled<'_>) -> Result<TopicState> {
-        pool::with_consumer(settings, None, |consumer| state::topic_state(consumer, cancelled))
+        self.poll(settings, cancelled).map(|(state, _)| state)
+    }
+
+    fn poll(&self, settings: &Arc<Settings>, cancelled: Cancelled<'_>) -> Result<(TopicState, LeaderEpochs)> {
+        pool::with_consumer(settings, None, cancelled, |consumer| state::topic_state(consumer, cancelled))
+    }
+
+    fn verify(&self, settings: &Arc<Settings>, position: LogPosition, cancelled: Cancelled<'_>) -> Result<()> {
+        pool::with_consumer(settings, Some(position.partition), cancelled, |consumer| {
+            truncation::verify(consumer, position, cancelled)
+        })
     }
 
     fn read(
@@ -55,6 +67,8 @@ impl Client for Librdkafka {
         cancelled: Cancelled<'_>,
         sink: ChunkSink<'_>,
     ) -> Result<internal::SliceProgress> {
-        pool::with_consumer(settings, Some(request.range.partition), |consumer| read::read(consumer, request, cancelled, sink))
+        pool::with_consumer(settings, Some(request.range.partition), cancelled, |consumer| {
+            read::read(consumer, request, cancelled, sink)
+        })
     }
 }

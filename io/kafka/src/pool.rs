@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use stoa_ingest::source::kafka::Settings;
+use stoa_ingest::source::kafka::{Cancelled, Settings};
 use stoa_ingest::{Error, Result};
 
+use crate::login;
 use crate::native::Consumer;
 
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -25,7 +26,7 @@ struct Entry {
     /// The partitions that are being read.
     partitions: Vec<i32>,
     used: Instant,
-    /// A call failed. The next one gets a new consumer, which has no stale metadata and reads its certificates again.
+    /// A call failed. The next one gets a new consumer, which has no stale metadata and reads its certificates and its token again.
     retired: bool,
 }
 
@@ -87,10 +88,11 @@ impl Drop for Lease {
 pub(crate) fn with_consumer<T>(
     settings: &Arc<Settings>,
     partition: Option<i32>,
+    cancelled: Cancelled<'_>,
     call: impl FnOnce(&Consumer) -> Result<T>,
 ) -> Result<T> {
     let mut lease = Lease::new(settings, partition)?;
-    let result = call(&lease.consumer);
+    let result = login::renew(&lease.consumer, cancelled).and_then(|()| call(&lease.consumer));
     lease.failed = matches!(result, Err(Error::Unavailable(_) | Error::Denied(_) | Error::Invalid(_)));
     drop(lease);
     result

@@ -3,19 +3,14 @@
 //! An offset counts as consumed only on evidence from the broker: its message, a later record batch, or the end of the
 //! partition. Silence is an error, never a gap.
 
-use std::time::Instant;
-
-use stoa_ingest::internal::{ChunkSink, Request, SliceProgress};
+use stoa_ingest::internal::{ChunkSink, LogPosition, Request, SliceProgress};
 use stoa_ingest::source::kafka::Cancelled;
 use stoa_ingest::{Error, OffsetRange, Result};
 
 use crate::chunk::Chunk;
-use crate::native::{Code, Consumer, Failure, Fetch, Message};
-use crate::{POLL_INTERVAL, state};
-
-/// Events that only tell how far fetching has come. Brokers return an oversized message whole, but the library suspects one after ten
-/// fetches without a message, as when compaction has left only empty record batches.
-const POSITION_EVENTS: [Code; 2] = [Code::RD_KAFKA_RESP_ERR__PARTITION_EOF, Code::RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE];
+use crate::native::{Consumer, Failure, Fetch, Message};
+use crate::state::{self, Stall};
+use crate::{POLL_INTERVAL, login, truncation};
 
 pub(crate) fn read(
     consumer: &Consumer,
@@ -23,9 +18,7 @@ pub(crate) fn read(
     cancelled: Cancelled<'_>,
     sink: ChunkSink<'_>,
 ) -> Result<SliceProgress> {
-    if !consumer.knows_topic() {
-        state::leaders(consumer, cancelled)?;
-    }
+    state::discover(consumer, cancelled)?;
     let range = request.range;
     let mut reader = Reader {
         consumer,
@@ -38,10 +31,15 @@ pub(crate) fn read(
     while reader.progress.next_offset < range.offsets.end && reader.progress.bytes < range.max_bytes.max(1) {
         if reader.chunk.is_full() {
             reader.chunk.flush(sink)?;
+            login::renew(consumer, cancelled)?;
         }
         reader.advance(&fetch)?;
     }
     drop(fetch);
+    // A record of the cursor's epoch proves that the log is the same, so only the first batch after an election pays for a check.
+    if let Some(epoch) = request.epoch.filter(|&epoch| reader.progress.epoch != Some(epoch)) {
+        truncation::verify(consumer, LogPosition { partition: range.partition, next: range.offsets.start, epoch }, cancelled)?;
+    }
     reader.chunk.flush(sink)?;
     Ok(reader.progress)
 }
@@ -58,26 +56,23 @@ impl Reader<'_> {
     /// Waits until at least one more offset is consumed.
     fn advance(&mut self, fetch: &Fetch<'_>) -> Result<()> {
         let (partition, offset) = (self.range.partition, self.progress.next_offset);
-        let mut stalled = None;
+        let mut stall = Stall::default();
         while !(self.cancelled)() {
             match fetch.poll(POLL_INTERVAL) {
                 Some(message) => match message.value() {
                     Ok(value) => self.push(&message, value)?,
-                    Err(failure) if POSITION_EVENTS.contains(&failure.code) => self.skip_to(message.offset()),
+                    Err(failure) if failure.is_position() => {
+                        self.skip_markers(fetch);
+                        self.skip_to(message.offset(), None);
+                    }
                     Err(failure) => return Err(self.error(failure)),
                 },
-                None => self.skip_to(fetch.position().unwrap_or(offset)),
+                None => self.skip_markers(fetch),
             }
             if self.progress.next_offset > offset {
                 return Ok(());
             }
-            let waited = stalled.get_or_insert_with(Instant::now).elapsed();
-            if waited > self.consumer.settings().timeout {
-                return Err(self.consumer.unavailable(&format!("timed out reading partition {partition} at offset {offset}")));
-            }
-            if waited > POLL_INTERVAL {
-                state::diagnose(self.consumer, waited)?;
-            }
+            stall.check(self.consumer, partition, offset)?;
         }
         Err(Error::Cancelled)
     }
@@ -88,21 +83,33 @@ impl Reader<'_> {
             self.progress.bytes += self.chunk.push(message, value).map_err(|failure| self.error(failure))? as u64;
             self.progress.tombstones += u64::from(value.is_none());
         }
-        self.skip_to(offset.saturating_add(1));
+        self.skip_to(offset.saturating_add(1), message.epoch());
         Ok(())
     }
 
-    fn skip_to(&mut self, offset: i64) {
-        self.progress.next_offset = offset.min(self.range.offsets.end).max(self.progress.next_offset);
+    fn skip_markers(&mut self, fetch: &Fetch<'_>) {
+        if let Some((offset, epoch)) = fetch.position() {
+            self.skip_to(offset, epoch);
+        }
+    }
+
+    /// An unknown epoch replaces a known one, which may have ended among the skipped offsets and would then look like a truncation.
+    fn skip_to(&mut self, offset: i64, epoch: Option<i32>) {
+        let offset = offset.min(self.range.offsets.end);
+        if offset > self.progress.next_offset {
+            (self.progress.next_offset, self.progress.epoch) = (offset, epoch);
+        }
     }
 
     fn error(&self, failure: Failure) -> Error {
-        let reason = match failure.code {
-            Code::RD_KAFKA_RESP_ERR__AUTO_OFFSET_RESET | Code::RD_KAFKA_RESP_ERR_OFFSET_OUT_OF_RANGE => {
-                "the offset is out of range because it has expired or the log was truncated (use ALTER PIPELINE ... SET OFFSETS)"
-                    .to_owned()
-            }
-            _ => failure.reason,
+        if failure.is_truncation() {
+            // The retry finds out whether committed batches are affected.
+            return self.consumer.unavailable(&format!("partition {} was truncated while it was read", self.range.partition));
+        }
+        let reason = if failure.is_out_of_range() {
+            "the offset is out of range because it has expired or the log was truncated (use ALTER PIPELINE ... SET OFFSETS)"
+        } else {
+            &failure.reason
         };
         let reason = format!("partition {}, offset {}: {reason}", self.range.partition, self.progress.next_offset);
         Failure { code: failure.code, reason }.into_error(self.consumer.settings())

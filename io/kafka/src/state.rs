@@ -5,11 +5,12 @@ use std::time::{Duration, Instant};
 
 use rdkafka::Offset;
 use rdkafka::metadata::Metadata;
+use stoa_ingest::internal::LeaderEpochs;
 use stoa_ingest::source::kafka::{Cancelled, PartitionState, TopicState};
 use stoa_ingest::{Error, Result};
 
 use crate::POLL_INTERVAL;
-use crate::native::{Code, Consumer, Failure, Reply, Requests};
+use crate::native::{Code, Consumer, Failure, Listed, Reply, Requests};
 
 /// The timeout of the first metadata request. Such a request cannot be cancelled, so it is repeated with growing timeouts.
 const FIRST_WAIT: Duration = Duration::from_millis(200);
@@ -22,14 +23,34 @@ const REFRESH_INTERVAL: Duration = Duration::from_millis(500);
 type Leaders = BTreeMap<Option<i32>, Vec<i32>>;
 
 /// Refreshes the consumer's metadata, and checks that the topic exists and that its leaders are allowed.
-pub(crate) fn leaders(consumer: &Consumer, cancelled: Cancelled<'_>) -> Result<Leaders> {
+fn leaders(consumer: &Consumer, cancelled: Cancelled<'_>) -> Result<Leaders> {
     checked_leaders(consumer, &metadata(consumer, cancelled)?)
+}
+
+/// Prepares a new consumer for fetching.
+pub(crate) fn discover(consumer: &Consumer, cancelled: Cancelled<'_>) -> Result<()> {
+    if consumer.knows_topic() { Ok(()) } else { leaders(consumer, cancelled).map(drop) }
+}
+
+/// The time for which a fetch has made no progress.
+#[derive(Default)]
+pub(crate) struct Stall(Option<Instant>);
+
+impl Stall {
+    /// Fails if there is no point in waiting longer.
+    pub fn check(&mut self, consumer: &Consumer, partition: i32, offset: i64) -> Result<()> {
+        let waited = self.0.get_or_insert_with(Instant::now).elapsed();
+        if waited > consumer.settings().timeout {
+            return Err(consumer.unavailable(&format!("timed out reading partition {partition} at offset {offset}")));
+        }
+        if waited > POLL_INTERVAL { diagnose(consumer, waited) } else { Ok(()) }
+    }
 }
 
 /// Looks for a new leader, or for the reason, after a reader has `waited` for a message.
 ///
 /// The request may queue behind the fetch that the reader waits for, so a missing answer alone is no error.
-pub(crate) fn diagnose(consumer: &Consumer, waited: Duration) -> Result<()> {
+fn diagnose(consumer: &Consumer, waited: Duration) -> Result<()> {
     if !consumer.claim_refresh(REFRESH_INTERVAL) {
         return Ok(());
     }
@@ -89,7 +110,7 @@ fn metadata(consumer: &Consumer, cancelled: Cancelled<'_>) -> Result<Metadata> {
     Err(Error::Cancelled)
 }
 
-pub(crate) fn topic_state(consumer: &Consumer, cancelled: Cancelled<'_>) -> Result<TopicState> {
+pub(crate) fn topic_state(consumer: &Consumer, cancelled: Cancelled<'_>) -> Result<(TopicState, LeaderEpochs)> {
     let leaders = leaders(consumer, cancelled)?;
     let (earliest, latest) = (Requests::new(consumer)?, Requests::new(consumer)?);
     for (_, partitions) in leaders.range(Some(0)..) {
@@ -100,11 +121,12 @@ pub(crate) fn topic_state(consumer: &Consumer, cancelled: Cancelled<'_>) -> Resu
     let mut earliest = offsets(consumer, &replies(consumer, &earliest, &mut deadline, cancelled)?);
     let mut latest = offsets(consumer, &replies(consumer, &latest, &mut deadline, cancelled)?);
 
-    let (mut state, mut responsive) = (TopicState::default(), None);
+    let (mut state, mut epochs, mut responsive) = (TopicState::default(), LeaderEpochs::new(), None);
     for (&leader, partitions) in &leaders {
         for &partition in partitions {
             match (earliest.remove(&partition), latest.remove(&partition)) {
-                (Some(Ok(earliest)), Some(Ok(latest))) => {
+                (Some(Ok(Listed { offset: earliest, .. })), Some(Ok(Listed { offset: latest, epoch }))) => {
+                    epochs.extend(epoch.map(|epoch| (partition, epoch)));
                     state.partitions.push(PartitionState { partition, earliest, latest: latest.max(earliest) });
                     responsive = leader;
                 }
@@ -121,10 +143,10 @@ pub(crate) fn topic_state(consumer: &Consumer, cancelled: Cancelled<'_>) -> Resu
     let broker = responsive.ok_or_else(|| consumer.unavailable("no partition has an available leader"))?;
     // Asked last, so that the offsets of a recreated topic never come with the old id.
     state.id = topic_id(consumer, broker, cancelled)?;
-    Ok(state)
+    Ok((state, epochs))
 }
 
-fn offsets(consumer: &Consumer, replies: &[Reply<'_>]) -> BTreeMap<i32, Result<i64>> {
+fn offsets(consumer: &Consumer, replies: &[Reply<'_>]) -> BTreeMap<i32, Result<Listed>> {
     let listed = replies.iter().flat_map(Reply::offsets);
     listed.map(|(partition, offset)| (partition, offset.map_err(|failure| failure.into_error(consumer.settings())))).collect()
 }

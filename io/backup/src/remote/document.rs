@@ -1,10 +1,13 @@
 //! Fetches a small document over HTTP, such as a schema from a registry.
 
 use std::io;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use super::{parse, source_client, wait, with_reason};
+use reqwest::RequestBuilder;
+use reqwest::header::{ACCEPT, CONTENT_TYPE};
+
+use super::{parse, source_client, wait_unless, with_reason};
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_BYTES: usize = 8 << 20;
@@ -16,12 +19,31 @@ const MAX_BYTES: usize = 8 << 20;
 /// If no complete response arrives in time, the body exceeds 8 MiB, or the request is cancelled.
 pub fn get_document(url: &str, login: Option<&(String, String)>, cancelled: &AtomicBool) -> io::Result<(u16, Vec<u8>)> {
     let url = parse(url)?;
-    let mut request = source_client::shared().map_err(failed)?.get(url).timeout(TIMEOUT);
+    let mut request = source_client::shared().map_err(failed)?.get(url);
     if let Some((user, password)) = login {
         request = request.basic_auth(user, Some(password));
     }
-    wait(cancelled, async move {
-        let mut response = request.send().await.map_err(failed)?;
+    send(request, &|| cancelled.load(Ordering::Relaxed))
+}
+
+/// As [`get_document`], but posts a form and asks for JSON.
+///
+/// # Errors
+/// As that function.
+pub fn post_form(
+    url: &str,
+    login: &(String, String),
+    form: &[(&str, &str)],
+    cancelled: &dyn Fn() -> bool,
+) -> io::Result<(u16, Vec<u8>)> {
+    let body = url::form_urlencoded::Serializer::new(String::new()).extend_pairs(form).finish();
+    let request = source_client::shared().map_err(failed)?.post(parse(url)?).basic_auth(&login.0, Some(&login.1)).body(body);
+    send(request.header(CONTENT_TYPE, "application/x-www-form-urlencoded").header(ACCEPT, "application/json"), cancelled)
+}
+
+fn send(request: RequestBuilder, cancelled: &dyn Fn() -> bool) -> io::Result<(u16, Vec<u8>)> {
+    wait_unless(cancelled, async move {
+        let mut response = request.timeout(TIMEOUT).send().await.map_err(failed)?;
         let mut body = Vec::new();
         while let Some(chunk) = response.chunk().await.map_err(failed)? {
             body.extend_from_slice(&chunk);

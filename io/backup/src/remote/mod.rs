@@ -96,12 +96,19 @@ fn requests() -> io::Result<&'static Handle> {
 
 /// Runs a request on that loop and waits for it. Cancellation aborts the request.
 fn wait<T: Send + 'static>(cancelled: &AtomicBool, work: impl Future<Output = io::Result<T>> + Send + 'static) -> io::Result<T> {
+    wait_unless(&|| cancelled.load(Ordering::Relaxed), work)
+}
+
+fn wait_unless<T: Send + 'static>(
+    cancelled: &dyn Fn() -> bool,
+    work: impl Future<Output = io::Result<T>> + Send + 'static,
+) -> io::Result<T> {
     let (sender, receiver) = std::sync::mpsc::channel();
     let task = requests()?.spawn(async move {
         // The receiver is gone after a cancellation.
         let _ = sender.send(work.await);
     });
-    while !cancelled.load(Ordering::Relaxed) {
+    while !cancelled() {
         match receiver.recv_timeout(CANCEL_INTERVAL) {
             Err(RecvTimeoutError::Timeout) => {}
             result => return result.map_err(io::Error::other)?,

@@ -12,10 +12,13 @@ use rdkafka::metadata::Metadata;
 use stoa_ingest::source::kafka::Settings;
 use stoa_ingest::{Error, Result};
 
-use super::{Code, Owned, created, string};
+use super::{Code, Owned, SUCCESS, created, string};
+use crate::login::Renewal;
 
 /// Keeps OpenSSL from freeing its state at exit, while the threads of pooled consumers may still use it.
 const OPENSSL_INIT_NO_ATEXIT: u64 = 0x8_0000;
+/// The expiry of every token as far as the library knows, in milliseconds since the Unix epoch. [`crate::login`] renews them.
+const NEVER: i64 = 1 << 44;
 
 unsafe extern "C" {
     fn OPENSSL_init_crypto(options: u64, settings: *const c_void) -> c_int;
@@ -24,7 +27,7 @@ unsafe extern "C" {
 /// Connection failures since the last successful metadata request.
 #[derive(Clone, Default)]
 pub(crate) struct Faults {
-    /// A failure that retrying does not fix.
+    /// A refusal, which ends a call without waiting for its timeout.
     pub denied: Option<Error>,
     pub all_down: bool,
     latest: Option<String>,
@@ -34,12 +37,15 @@ pub(crate) struct Faults {
 struct Context {
     settings: Arc<Settings>,
     faults: Mutex<Faults>,
+    /// The current bearer token and its predecessor, which a broker may quote in a refusal.
+    tokens: Mutex<[Option<String>; 2]>,
 }
 
 impl ClientContext for Context {}
 
 impl Context {
     fn record(&self, code: c_int, reason: String) {
+        let reason = self.tokens.lock().iter().flatten().fold(reason, |reason, token| reason.replace(token, "***"));
         let denied = |what: &str| Some(Error::Denied(self.settings.message(&format!("{what}: {reason}"))));
         // A connection that breaks during the handshake has the same code as a refusal.
         let interrupted = ["Local: ", "Disconnected", "Connection reset"].into_iter().any(|sign| reason.contains(sign));
@@ -69,6 +75,7 @@ pub(crate) struct Consumer {
     pub(super) abandoned: Mutex<Option<Instant>>,
     /// When a stalled reader last asked for metadata.
     refreshed: Mutex<Option<Instant>>,
+    pub renewal: Mutex<Option<Renewal>>,
 }
 
 // SAFETY: librdkafka's topic handles are thread-safe, and the other fields are `Send`.
@@ -86,9 +93,13 @@ impl Consumer {
             sys::rd_kafka_conf_set_error_cb(native.ptr(), Some(on_error));
             sys::rd_kafka_conf_set_connect_cb(native.ptr(), Some(on_connect));
         }
-        let context = Context { settings: Arc::clone(settings), faults: Mutex::default() };
-        let client = Client::new(&config, native, sys::rd_kafka_type_t::RD_KAFKA_CONSUMER, context)
-            .map_err(|error| Error::Invalid(settings.message(&error.to_string())))?;
+        let context = Context { settings: Arc::clone(settings), faults: Mutex::default(), tokens: Mutex::default() };
+        let client = Client::new(&config, native, sys::rd_kafka_type_t::RD_KAFKA_CONSUMER, context).map_err(|error| {
+            let reason = error.to_string();
+            // A certificate file can be missing, or not match its key, while it is being renewed.
+            let has_files = settings.properties.0.keys().any(|key| key.ends_with("location"));
+            if has_files { Error::Denied(settings.message(&reason)) } else { Error::Invalid(settings.message(&reason)) }
+        })?;
         let topic_name = created(CString::new(settings.topic.as_str()).ok())?;
         // SAFETY: the client is live, the name is copied, and null selects the default topic configuration.
         let topic = created(unsafe {
@@ -104,11 +115,40 @@ impl Consumer {
             knows_topic: AtomicBool::new(false),
             abandoned: Mutex::new(None),
             refreshed: Mutex::new(None),
+            renewal: Mutex::new(None),
         })
     }
 
     pub fn settings(&self) -> &Settings {
         &self.client.context().settings
+    }
+
+    /// Sets the token for later logins. In `extensions`, names and values alternate.
+    pub fn set_token(&self, token: &str, extensions: &[String]) -> Result<()> {
+        let mut known = self.client.context().tokens.lock();
+        if known[0].as_deref() == Some(token) {
+            return Ok(());
+        }
+        *known = [Some(token.to_owned()), known[0].take()];
+        drop(known);
+        let token = created(CString::new(token).ok())?;
+        let extensions: Vec<CString> = created(extensions.iter().map(|text| CString::new(text.as_str()).ok()).collect())?;
+        let mut pointers: Vec<*const c_char> = extensions.iter().map(|text| text.as_ptr()).collect();
+        let mut text: [c_char; 128] = [0; 128];
+        // SAFETY: the handle is live, the arrays have the given lengths, and the library copies the strings.
+        let code = unsafe {
+            sys::rd_kafka_oauthbearer_set_token(
+                self.handle(),
+                token.as_ptr(),
+                NEVER,
+                c"stoa".as_ptr(),
+                pointers.as_mut_ptr(),
+                pointers.len(),
+                text.as_mut_ptr(),
+                text.len(),
+            )
+        };
+        created((code == SUCCESS).then_some(()))
     }
 
     /// Whether a broker has described the topic to this consumer.

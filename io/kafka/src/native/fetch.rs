@@ -5,10 +5,11 @@ use std::marker::PhantomData;
 use std::ptr::{null, null_mut};
 use std::time::Duration;
 
-use rdkafka::{Offset, TopicPartitionList, bindings as sys};
+use rdkafka::{TopicPartitionList, bindings as sys};
 use stoa_ingest::Result;
+use stoa_ingest::internal::LogPosition;
 
-use super::{Code, Consumer, Failure, Owned, SUCCESS, created, known, millis, slice, string};
+use super::{Code, Consumer, Failure, Owned, SUCCESS, created, known, known_epoch, millis, slice, string};
 
 /// A running fetch. Dropping it stops the fetch and frees the prefetched messages with the queue.
 pub(crate) struct Fetch<'a> {
@@ -41,6 +42,25 @@ impl<'a> Fetch<'a> {
         Ok(Fetch { consumer, partition, source, queue })
     }
 
+    /// Asks the leader where the epoch ends before fetching. If that is before the position, the first event is a truncation.
+    pub fn start_validated(consumer: &'a Consumer, position: LogPosition) -> Result<Fetch<'a>> {
+        let (handle, list) = (consumer.handle(), partition_list(consumer, position.partition));
+        // SAFETY: the handle and the list are live, the list has one element, and the caller owns the returned error.
+        unsafe {
+            // Only a started fetch can seek, and it must not fail as out of range before that. Starting at a logical offset would not
+            // do: the late answer to its lookup overrides the seek.
+            sys::rd_kafka_pause_partitions(handle, list.ptr());
+            let fetch = Fetch::start(consumer, position.partition, position.next);
+            let element = (*list.ptr()).elems;
+            (*element).offset = position.next;
+            sys::rd_kafka_topic_partition_set_leader_epoch(element, position.epoch);
+            let error = sys::rd_kafka_seek_partitions(handle, list.ptr(), millis(consumer.settings().timeout));
+            let has_moved = Owned::new(error, sys::rd_kafka_error_destroy).is_none() && (*element).err == SUCCESS;
+            sys::rd_kafka_resume_partitions(handle, list.ptr());
+            created(has_moved.then_some(fetch?))
+        }
+    }
+
     pub fn poll(&self, timeout: Duration) -> Option<Message<'_>> {
         // SAFETY: the queue is live, and the caller owns the returned message.
         let raw = unsafe {
@@ -49,16 +69,23 @@ impl<'a> Fetch<'a> {
         Some(Message { raw, consumer: PhantomData })
     }
 
-    /// The offset after the last message or transaction marker that `poll` has passed.
-    pub fn position(&self) -> Option<i64> {
-        let topic = &self.consumer.settings().topic;
-        let mut list = TopicPartitionList::new();
-        list.add_partition(topic, self.partition);
-        // SAFETY: the handle and the list are live.
-        unsafe { sys::rd_kafka_position(self.consumer.handle(), list.ptr()) };
-        let position = list.find_partition(topic, self.partition)?.offset();
-        if let Offset::Offset(offset) = position { Some(offset) } else { None }
+    /// The offset after the last message or transaction marker that `poll` has passed, and its leader epoch.
+    pub fn position(&self) -> Option<(i64, Option<i32>)> {
+        let list = partition_list(self.consumer, self.partition);
+        // SAFETY: the handle and the list are live, and the list has one element.
+        unsafe {
+            sys::rd_kafka_position(self.consumer.handle(), list.ptr());
+            let element = (*list.ptr()).elems;
+            ((*element).offset >= 0)
+                .then(|| ((*element).offset, known_epoch(sys::rd_kafka_topic_partition_get_leader_epoch(element))))
+        }
     }
+}
+
+fn partition_list(consumer: &Consumer, partition: i32) -> TopicPartitionList {
+    let mut list = TopicPartitionList::new();
+    list.add_partition(&consumer.settings().topic, partition);
+    list
 }
 
 impl Drop for Fetch<'_> {
@@ -82,6 +109,13 @@ impl Message<'_> {
     pub fn offset(&self) -> i64 {
         // SAFETY: the message is live.
         unsafe { (*self.raw.pointer).offset }
+    }
+
+    /// The leader epoch. An event has none.
+    pub fn epoch(&self) -> Option<i32> {
+        self.value().ok()?;
+        // SAFETY: it is a live message, not an event.
+        known_epoch(unsafe { sys::rd_kafka_message_leader_epoch(self.raw.pointer) })
     }
 
     pub fn key(&self) -> Option<&[u8]> {

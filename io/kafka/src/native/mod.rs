@@ -14,7 +14,7 @@ use stoa_ingest::{Error, Result};
 
 pub(crate) use consumer::Consumer;
 pub(crate) use fetch::{Fetch, Message};
-pub(crate) use requests::{Reply, Requests};
+pub(crate) use requests::{Listed, Reply, Requests};
 
 pub(crate) type Code = sys::rd_kafka_resp_err_t;
 
@@ -39,6 +39,31 @@ impl From<Code> for Failure {
 }
 
 impl Failure {
+    pub fn is_end(&self) -> bool {
+        self.code == Code::RD_KAFKA_RESP_ERR__PARTITION_EOF
+    }
+
+    /// Whether it only tells how far fetching has come. Brokers return an oversized message whole, but the library suspects one after ten
+    /// fetches without a message, as when compaction has left only empty record batches.
+    pub fn is_position(&self) -> bool {
+        self.is_end() || self.code == Code::RD_KAFKA_RESP_ERR_MSG_SIZE_TOO_LARGE
+    }
+
+    pub fn is_out_of_range(&self) -> bool {
+        matches!(self.code, Code::RD_KAFKA_RESP_ERR__AUTO_OFFSET_RESET | Code::RD_KAFKA_RESP_ERR_OFFSET_OUT_OF_RANGE)
+    }
+
+    /// The library gives the cause of an offset reset only as text.
+    pub fn is_truncation(&self) -> bool {
+        self.reason.contains(&Failure::from(Code::RD_KAFKA_RESP_ERR__LOG_TRUNCATION).reason)
+    }
+
+    /// For a truncation, the end offset and the number of the leader's last epoch up to the one that was validated.
+    pub fn epoch_end(&self) -> Option<(u64, i32)> {
+        let (end, rest) = self.reason.split_once("broker end offset is ")?.1.split_once(" (offset leader epoch ")?;
+        Some((end.parse().ok()?, rest.split_once(')')?.0.parse().ok()?))
+    }
+
     /// Decides whether the batch is retried.
     pub fn into_error(self, settings: &Settings) -> Error {
         let message = settings.message(&self.reason);
@@ -77,6 +102,11 @@ impl<T> Drop for Owned<T> {
         // SAFETY: by the contract of `new`.
         unsafe { (self.destroy)(self.pointer) }
     }
+}
+
+/// The protocol spells an unknown leader epoch as -1.
+fn known_epoch(epoch: i32) -> Option<i32> {
+    (epoch >= 0).then_some(epoch)
 }
 
 fn created<T>(object: Option<T>) -> Result<T> {

@@ -10,7 +10,7 @@ use rdkafka::bindings::rd_kafka_admin_op_t::{RD_KAFKA_ADMIN_OP_DESCRIBETOPICS, R
 use rdkafka::{Offset, TopicPartitionList, bindings as sys};
 use stoa_ingest::Result;
 
-use super::{Code, Consumer, Failure, Owned, SUCCESS, created, known, millis, slice, string};
+use super::{Code, Consumer, Failure, Owned, SUCCESS, created, known, known_epoch, millis, slice, string};
 
 // The bindings declare these with an enum as their result.
 unsafe extern "C" {
@@ -102,6 +102,12 @@ impl<'a> Requests<'a> {
     }
 }
 
+pub(crate) struct Listed {
+    pub offset: i64,
+    /// With the last stable offset, the epoch of the current leader.
+    pub epoch: Option<i32>,
+}
+
 pub(crate) struct Reply<'a> {
     event: Owned<sys::rd_kafka_event_t>,
     consumer: PhantomData<&'a Consumer>,
@@ -109,7 +115,7 @@ pub(crate) struct Reply<'a> {
 
 impl Reply<'_> {
     /// The result of `list_offsets` by partition, without those whose leader did not answer.
-    pub fn offsets(&self) -> Vec<(i32, std::result::Result<i64, Failure>)> {
+    pub fn offsets(&self) -> Vec<(i32, std::result::Result<Listed, Failure>)> {
         let (mut offsets, mut count) = (Vec::new(), 0);
         // SAFETY: the event is live and owns everything that the accessors return. The result is null for other events.
         unsafe {
@@ -124,7 +130,8 @@ impl Reply<'_> {
                 if code != SUCCESS {
                     offsets.push(((*listed).partition, Err(Failure::from(code))));
                 } else if (*listed).offset >= 0 {
-                    offsets.push(((*listed).partition, Ok((*listed).offset)));
+                    let epoch = known_epoch(sys::rd_kafka_topic_partition_get_leader_epoch(listed));
+                    offsets.push(((*listed).partition, Ok(Listed { offset: (*listed).offset, epoch })));
                 }
             }
         }

@@ -1,10 +1,26 @@
-//! A request for messages, and their attributes other than the value.
+//! The unreleased types of the client interface: requests, leader epochs, and the attributes of messages other than the value.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use super::MessageSink;
+pub use super::oauth::{OAuth, Token};
 use crate::format::Messages;
 use crate::{OffsetRange, Result, SliceProgress, internal};
+
+/// The current leader epoch of each partition whose broker reports one.
+pub type LeaderEpochs = BTreeMap<i32, i32>;
+
+/// The end of the consumed part of a log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LogPosition {
+    /// The partition.
+    pub partition: i32,
+    /// The first offset that was not consumed.
+    pub next: i64,
+    /// The leader epoch of the offset before it. If that has no message, it may be the epoch of a later record, up to the next message.
+    pub epoch: i32,
+}
 
 /// What to read from a partition.
 #[derive(Clone, Copy, Debug)]

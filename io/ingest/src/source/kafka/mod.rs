@@ -1,6 +1,7 @@
 //! Kafka topics. The client is registered by the program, so that this crate builds without librdkafka.
 
 pub(crate) mod fetch;
+mod oauth;
 mod settings;
 
 use std::sync::{Arc, OnceLock};
@@ -9,7 +10,7 @@ pub use settings::Settings;
 
 use super::SourceAccess;
 use crate::format::Messages;
-use crate::internal::{self, Attributes, ChunkSink, Request, read_values};
+use crate::internal::{self, Attributes, ChunkSink, LeaderEpochs, LogPosition, Request, read_values};
 use crate::{Error, OffsetRange, Result, SliceProgress, SourceSpec};
 
 /// Tells a waiting call that it should end with [`Error::Cancelled`].
@@ -61,6 +62,24 @@ pub trait Client: Send + Sync {
         }
         self.read(settings, request.range, cancelled, &mut |messages| sink(messages, &Attributes::default()))
             .map(SliceProgress::current)
+    }
+
+    /// Implements [`Topic::poll`].
+    ///
+    /// # Errors
+    /// As that method.
+    #[doc(hidden)]
+    fn poll(&self, settings: &Arc<Settings>, cancelled: Cancelled<'_>) -> Result<(TopicState, LeaderEpochs)> {
+        Ok((self.state(settings, cancelled)?, LeaderEpochs::new()))
+    }
+
+    /// Implements [`Topic::verify`]. A client without leader epochs has nothing to compare.
+    ///
+    /// # Errors
+    /// As that method.
+    #[doc(hidden)]
+    fn verify(&self, _settings: &Arc<Settings>, _position: LogPosition, _cancelled: Cancelled<'_>) -> Result<()> {
+        Ok(())
     }
 }
 
@@ -135,6 +154,24 @@ impl Topic {
     /// If the topic does not exist, access is denied, or no partition is available.
     pub fn state(&self, cancelled: Cancelled<'_>) -> Result<TopicState> {
         client()?.state(&self.settings, cancelled)
+    }
+
+    /// As [`Topic::state`], with leader epochs.
+    ///
+    /// # Errors
+    /// As that method.
+    #[doc(hidden)]
+    pub fn poll(&self, cancelled: Cancelled<'_>) -> Result<(TopicState, LeaderEpochs)> {
+        client()?.poll(&self.settings, cancelled)
+    }
+
+    /// Checks that the log was not truncated before a position. Reading from the position checks this too.
+    ///
+    /// # Errors
+    /// [`Error::Invalid`] if it was; otherwise as [`Topic::state`].
+    #[doc(hidden)]
+    pub fn verify(&self, position: LogPosition, cancelled: Cancelled<'_>) -> Result<()> {
+        client()?.verify(&self.settings, position, cancelled)
     }
 
     /// As [`Topic::read`], with leader epochs and attributes.

@@ -6,13 +6,14 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
+use super::oauth::{self, OAuth};
 use crate::source::SourceAccess;
 use crate::{Error, Properties, Result, SourceSpec};
 
 const DEFAULT_PORT: u16 = 9092;
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 const TIMEOUT: &str = "operation.timeout.ms";
-const MECHANISMS: [&str; 3] = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"];
+const MECHANISMS: [&str; 4] = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"];
 
 /// Properties that are passed on as they are.
 const PLAIN: &[&str] = &[
@@ -32,9 +33,16 @@ const PLAIN: &[&str] = &[
     "ssl.cipher.suites",
     "ssl.endpoint.identification.algorithm",
 ];
-const SECRETS: &[&str] = &["sasl.password", "ssl.key.password", "ssl.key.pem", "ssl.keystore.password"];
-const FILES: &[&str] =
-    &["ssl.ca.location", "ssl.certificate.location", "ssl.crl.location", "ssl.key.location", "ssl.keystore.location"];
+const SECRETS: &[&str] =
+    &["sasl.password", "ssl.key.password", "ssl.key.pem", "ssl.keystore.password", oauth::CLIENT_SECRET, oauth::TOKEN];
+const FILES: &[&str] = &[
+    "ssl.ca.location",
+    "ssl.certificate.location",
+    "ssl.crl.location",
+    "ssl.key.location",
+    "ssl.keystore.location",
+    oauth::TOKEN_FILE,
+];
 
 /// A validated Kafka source. Equal settings may share connections.
 #[derive(Clone, Debug, PartialEq)]
@@ -48,6 +56,7 @@ pub struct Settings {
     /// How long a call may wait without progress.
     pub timeout: Duration,
     access: SourceAccess,
+    oauth: Option<OAuth>,
 }
 
 impl Settings {
@@ -58,13 +67,21 @@ impl Settings {
         brokers.iter().try_for_each(|broker| access.check_broker(broker, topic))?;
         let mut properties = properties(source, access)?;
         check_security(&mut properties)?;
+        let oauth = OAuth::take(&mut properties, access)?;
         let timeout = match properties.remove(TIMEOUT).map(|value| value.parse::<u64>()) {
             None => DEFAULT_TIMEOUT,
             Some(Ok(millis @ 100..=3_600_000)) => Duration::from_millis(millis),
             Some(_) => return Err(invalid(TIMEOUT, "must be between 100 and 3600000")),
         };
         let properties = Properties(properties);
-        Ok(Settings { brokers: brokers.join(","), topic: topic.to_owned(), properties, timeout, access: access.clone() })
+        Ok(Settings { brokers: brokers.join(","), topic: topic.to_owned(), properties, timeout, access: access.clone(), oauth })
+    }
+
+    /// The source of tokens, if the mechanism is OAUTHBEARER.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn oauth(&self) -> Option<&OAuth> {
+        self.oauth.as_ref()
     }
 
     /// Checks the `host:port` that a cluster advertises for a broker against the allow-list.
@@ -89,7 +106,7 @@ impl Settings {
     }
 }
 
-fn invalid(key: &str, problem: &str) -> Error {
+pub(super) fn invalid(key: &str, problem: &str) -> Error {
     Error::Invalid(format!("Kafka property '{key}' {problem}"))
 }
 
@@ -123,7 +140,7 @@ fn properties(source: &SourceSpec, access: &SourceAccess) -> Result<BTreeMap<Str
             _ if key.starts_with("schema.registry.") => continue,
             _ if value.contains('\0') => return Err(invalid(key, "contains a NUL character")),
             _ if FILES.contains(&key) => access.check_path(Path::new(value))?.to_string_lossy().into_owned(),
-            _ if PLAIN.contains(&key) || SECRETS.contains(&key) || key == TIMEOUT => value.clone(),
+            _ if PLAIN.contains(&key) || oauth::PLAIN.contains(&key) || SECRETS.contains(&key) || key == TIMEOUT => value.clone(),
             "group.id" | "auto.offset.reset" | "enable.auto.commit" => {
                 return Err(invalid(
                     key,
@@ -154,6 +171,9 @@ fn check_security(properties: &mut BTreeMap<String, String>) -> Result<()> {
     mechanism.make_ascii_uppercase();
     if !MECHANISMS.contains(&mechanism.as_str()) {
         return Err(invalid("sasl.mechanism", &format!("must be one of {}", MECHANISMS.join(", "))));
+    }
+    if mechanism == "OAUTHBEARER" {
+        return Ok(());
     }
     let missing = ["sasl.username", "sasl.password"].into_iter().find(|key| !properties.contains_key(*key));
     missing.map_or(Ok(()), |key| Err(invalid(key, "is required for SASL")))

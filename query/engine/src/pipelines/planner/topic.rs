@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use stoa_ingest::internal::{Slice, SliceProgress};
-use stoa_ingest::source::kafka::{PartitionState, TopicState};
+use stoa_ingest::internal::{LeaderEpochs, LogPosition, Slice, SliceProgress};
+use stoa_ingest::source::kafka::{Cancelled, PartitionState, Topic, TopicState};
 use stoa_ingest::{Error, OffsetRange, Origin, Result};
 
 use super::{Batch, Limits, Mode};
@@ -17,6 +17,8 @@ const MIN_SLICE_BYTES: u64 = 64 << 10;
 const BACKLOG_SLICE_BYTES: u64 = 2 << 20;
 /// The assumed size of a message.
 const MESSAGE_BYTES: u64 = 128;
+/// The most idle partitions that a background poll checks for truncation, so that a broker's restart does not hold up the busy ones.
+const CHECKS_PER_POLL: usize = 16;
 const REMEDY: &str = "to continue, run ALTER PIPELINE ... SET OFFSETS";
 
 /// The topic as of the last poll.
@@ -27,11 +29,13 @@ pub(crate) struct TopicBacklog {
     ends: BTreeMap<i32, i64>,
     /// The partitions whose last slice had no messages.
     gaps: BTreeSet<i32>,
+    /// The last cursor of each partition that was checked for truncation, and the epoch of the leader that confirmed it.
+    verified: BTreeMap<i32, (LogPosition, i32)>,
 }
 
 impl TopicBacklog {
     pub(super) fn new(mode: Mode) -> TopicBacklog {
-        TopicBacklog { mode, topic: None, ends: BTreeMap::new(), gaps: BTreeSet::new() }
+        TopicBacklog { mode, topic: None, ends: BTreeMap::new(), gaps: BTreeSet::new(), verified: BTreeMap::new() }
     }
 
     /// Remembers which partitions are inside compacted or aborted offsets.
@@ -44,6 +48,28 @@ impl TopicBacklog {
                 self.gaps.remove(&range.partition);
             }
         }
+    }
+
+    pub(super) fn poll(&mut self, topic: &Topic, state: &State, cancelled: Cancelled<'_>) -> Result<()> {
+        let (found, epochs) = topic.poll(cancelled)?;
+        let is_same_topic = found.id == state.totals.topic_id;
+        self.update(found);
+        let most = if self.mode == Mode::Foreground { usize::MAX } else { CHECKS_PER_POLL };
+        let unverified = self.partitions().filter(|_| is_same_topic).filter_map(|found| self.unverified(state, found, &epochs));
+        for (position, leader) in unverified.take(most).collect::<Vec<_>>() {
+            topic.verify(position, cancelled)?;
+            self.verified.insert(position.partition, (position, leader));
+        }
+        Ok(())
+    }
+
+    /// The cursor and the leader epoch of a partition that has a new leader, but no batch that would notice a truncation.
+    fn unverified(&self, state: &State, found: &PartitionState, epochs: &LeaderEpochs) -> Option<(LogPosition, i32)> {
+        let partition = found.partition;
+        let (cursor, leader) = (state.cursors.get(&partition)?, *epochs.get(&partition)?);
+        let position = LogPosition { partition, next: cursor.next, epoch: cursor.epoch? };
+        let is_known = position.epoch == leader || self.verified.get(&partition) == Some(&(position, leader));
+        (cursor.next >= found.latest && !is_known).then_some((position, leader))
     }
 
     pub(super) fn update(&mut self, topic: TopicState) {
@@ -111,10 +137,11 @@ impl TopicBacklog {
                 break;
             }
             total += share;
-            chosen.insert(cursor.partition, (cursor.next..cursor.next + count, end, share));
-            batch.change.cursors.insert(cursor.partition, cursor);
+            chosen.insert(cursor.partition, (cursor.next..cursor.next + count, end, share, cursor.epoch));
+            // The epoch belongs to the old offset. The reader reports that of the new one.
+            batch.change.cursors.insert(cursor.partition, Cursor { epoch: None, ..cursor });
         }
-        for (partition, (offsets, end, share)) in chosen {
+        for (partition, (offsets, end, share, epoch)) in chosen {
             batch.slices.push(Slice::Offsets(
                 if offsets.end < end && self.gaps.contains(&partition) {
                     // A gap can be far longer than the offset limit. This slice ends with the first message after it.
@@ -122,7 +149,7 @@ impl TopicBacklog {
                 } else {
                     OffsetRange { partition, offsets, max_bytes: limits.bytes.saturating_mul(share) / total }
                 },
-                batch.change.cursors[&partition].epoch,
+                epoch,
             ));
         }
     }
@@ -167,7 +194,7 @@ fn checked_cursor(state: &State, found: &PartitionState, stop_on_error: bool, ba
     let cursor = Cursor {
         partition,
         next: next.max(earliest),
-        epoch: stored.and_then(|cursor| cursor.epoch),
+        epoch: stored.and_then(|cursor| cursor.epoch).filter(|_| next >= earliest),
         earliest,
         latest,
         batch: last_batch,

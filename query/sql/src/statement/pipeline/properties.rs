@@ -13,6 +13,8 @@ pub(super) const REDACTED: &str = "<CREDENTIALS REDACTED>";
 /// A CONFIG key that contains one of these has a secret value.
 const SECRET_KEYS: [&str; 9] =
     ["password", "secret", "token", "access_key", "key.pem", "jaas", "user.info", "oauthbearer", "passphrase"];
+/// The exceptions, each after `sasl.oauthbearer.`.
+const PUBLIC_OAUTH_KEYS: [&str; 6] = ["method", "client.id", "scope", "extensions", "token.endpoint.url", "token.location"];
 
 /// The members of CONFIG or CREDENTIALS. Values other than strings are JSON text. `Debug` omits the values.
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -58,7 +60,8 @@ impl PipelineProperties {
 
 pub(super) fn is_secret(key: &str) -> bool {
     let key = key.to_ascii_lowercase();
-    SECRET_KEYS.iter().any(|part| key.contains(part))
+    let is_public = key.strip_prefix("sasl.oauthbearer.").is_some_and(|rest| PUBLIC_OAUTH_KEYS.contains(&rest));
+    !is_public && SECRET_KEYS.iter().any(|part| key.contains(part))
 }
 
 /// MySQL concatenates adjacent strings, so a forgotten keyword would append secrets to a location, which is shown and logged.
