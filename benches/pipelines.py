@@ -1,6 +1,7 @@
-"""Measures pipelines: load rate, memory, message latency and the effect on dashboard queries.
+"""Measures pipelines: load rate, memory, CPU per message, message latency and the effect on dashboard queries.
 
-Needs a binary with Kafka support, Linux, and duckdb, PyMySQL and confluent-kafka from PyPI. Kafka is librdkafka's mock cluster.
+Needs a binary with Kafka support, Linux, and duckdb, PyMySQL and confluent-kafka from PyPI. The part `kafka` starts Apache's
+broker, which needs Java, Maven and pytest. The other parts use librdkafka's mock cluster, which leaves more CPU to Stoa.
 """
 
 from __future__ import annotations
@@ -27,6 +28,7 @@ from confluent_kafka import Producer
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "ci/pipelines/tests"))
 
+import apache_kafka
 import harness
 from brokers import QUIET, MockCluster
 
@@ -130,6 +132,43 @@ def memory(work: Path, args: argparse.Namespace) -> None:
                 drain(stoa, f"{shape}, Kafka", rows - rows % len(values))
 
 
+def cpu_seconds(stoa: Any) -> float:
+    """User and system time of all nodes."""
+    fields = [Path(f"/proc/{node.process.pid}/stat").read_text().rpartition(")")[2].split() for node in stoa.nodes]
+    return sum(int(own[11]) + int(own[12]) for own in fields) / os.sysconf("SC_CLK_TCK")
+
+
+def backlog_cost(stoa: Any, source: str, clauses: str, rows: int) -> tuple[float, float]:
+    """The CPU seconds and the elapsed seconds of loading a topic."""
+    stoa.sql(f"CREATE PIPELINE p AS LOAD DATA {source} INTO TABLE t {clauses}")
+    used, began = cpu_seconds(stoa), time.perf_counter()
+    stoa.sql("START PIPELINE p FOREGROUND")
+    cost = cpu_seconds(stoa) - used, time.perf_counter() - began
+    assert stoa.sql("SELECT count(*), sum(id) FROM t") == [(rows, rows * (rows - 1) // 2)]
+    return cost
+
+
+def kafka(work: Path, args: argparse.Namespace) -> None:
+    """Loads a backlog from Apache Kafka, with one row per message. The broker's CPU time does not count."""
+    with apache_kafka.running(work) as broker:
+        for kind, codec, clauses in [("csv", "none", "FIELDS TERMINATED BY ','"), ("json", "none", "FORMAT JSON"), ("json", "zstd", "FORMAT JSON")]:
+            topic, size = broker.new_topic(PARTITIONS), 0
+            # A file must fit into the producer's queue.
+            for number, path in enumerate(generate(work / topic, kind, args.rows, PARTITIONS * (args.rows // 200_000 + 1))):
+                values = Path(path).read_bytes().splitlines()[1 if kind == "csv" else 0 :]
+                broker.produce(topic, values, number % PARTITIONS, codec)
+                size += sum(map(len, values))
+            shutil.rmtree(work / topic)
+            for shape in ("serve", "cluster"):
+                costs = []
+                for _ in range(args.rounds):
+                    with server(work, shape, broker.allowed) as stoa:
+                        costs.append(backlog_cost(stoa, broker.source(topic), clauses, args.rows))
+                cpu, elapsed = map(median, zip(*costs, strict=True))
+                rates = f"{args.rows / cpu:,.0f} messages per CPU second, {args.rows / elapsed:,.0f} per second"
+                print(f"{shape}, {kind} of {size // args.rows} bytes, compression {codec}: {rates}")
+
+
 def produce(address: str, topic: str, per_second: int) -> None:
     producer, began, sent = Producer(QUIET | {"bootstrap.servers": address}), time.monotonic(), 0
     while True:
@@ -208,7 +247,7 @@ def steady(work: Path, args: argparse.Namespace) -> None:
 
 
 def main() -> None:
-    parts = {part.__name__: part for part in (rate, memory, steady)}
+    parts = {part.__name__: part for part in (rate, memory, kafka, steady)}
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("stoa", type=Path)
     parser.add_argument("--only", choices=parts)

@@ -1,11 +1,14 @@
 """Apache Kafka in KRaft mode on loopback, and a pytest plugin with a shared broker. Running this file downloads Kafka."""
 
 import subprocess
+import uuid
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 
 import pytest
-from brokers import RealCluster
+from brokers import QUIET, RealCluster
+from confluent_kafka import OFFSET_BEGINNING, Consumer, ElectionType, KafkaError, KafkaException, Producer, TopicPartition
+from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource
 from harness import HOST, Process, free_port
 from maven import JAVA, class_path
 
@@ -63,6 +66,50 @@ class ApacheKafka(RealCluster):
     def __init__(self, brokers):
         self.brokers = brokers
         super().__init__(",".join(broker.addresses["PLAINTEXT"] for broker in brokers.values()))
+
+    def transactional_producer(self, codec="none"):
+        producer = Producer(QUIET | {"bootstrap.servers": self.address, "transactional.id": uuid.uuid4().hex, "compression.type": codec})
+        producer.init_transactions(60)
+        return producer
+
+    def begin(self, topic, values, codec="none", **attributes):
+        """Writes values in a transaction that stays open, and returns its producer."""
+        producer = self.transactional_producer(codec)
+        producer.list_topics(topic, timeout=30)
+        producer.begin_transaction()
+        for value in values:
+            producer.produce(topic, value, **attributes)
+        assert producer.flush(60) == 0
+        return producer
+
+    def consumer(self):
+        settings = {"bootstrap.servers": self.address, "group.id": "tests", "enable.auto.commit": False, "enable.partition.eof": True}
+        return closing(Consumer(QUIET | settings))
+
+    def consume(self, topic):
+        """The committed values of partition 0."""
+        with self.consumer() as consumer:
+            consumer.assign([TopicPartition(topic, 0, OFFSET_BEGINNING)])
+            values = []
+            while not (message := consumer.poll(30)).error():
+                values.append(message.value())
+            assert message.error().code() == KafkaError._PARTITION_EOF
+            return values
+
+    def offsets(self, topic):
+        """The first and the last stable offset of partition 0, or None during an election."""
+        with self.consumer() as consumer:
+            try:
+                return consumer.get_watermark_offsets(TopicPartition(topic, 0), 5)
+            except KafkaException:
+                return None
+
+    def configure(self, topic, key, value):
+        change = ConfigResource("TOPIC", topic, incremental_configs=[ConfigEntry(key, value, incremental_operation=AlterConfigOpType.SET)])
+        self.admin.incremental_alter_configs([change])[change].result(30)
+
+    def elect_preferred_leaders(self):
+        self.admin.elect_leaders(ElectionType.PREFERRED).result(60)
 
     def close(self):
         self.producers.clear()

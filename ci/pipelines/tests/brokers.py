@@ -4,13 +4,13 @@ import ctypes
 import os
 import uuid
 from contextlib import AbstractContextManager
-from ctypes import c_char_p, c_int, c_int64, c_size_t, c_void_p
+from ctypes import c_char_p, c_size_t, c_void_p
 
 from confluent_kafka import Producer, cimpl
 from confluent_kafka.admin import AdminClient, NewTopic
 from harness import eventually
 
-QUIET = {"enable.metrics.push": False, "log_level": 0}
+QUIET = {"enable.metrics.push": False, "log_level": 0, "reconnect.backoff.max.ms": 500}
 
 
 class Cluster(AbstractContextManager):
@@ -20,10 +20,14 @@ class Cluster(AbstractContextManager):
         self.address, self.producers = address, {}
         self.allowed = sorted({f"kafka://{broker}" for broker in [*address.split(","), *advertised]})
 
-    def new_topic(self, partitions=1):
+    def new_topic(self, partitions=1, **options):
         name = f"stoa-test-{uuid.uuid4().hex}"
-        self.create_topic(name, partitions)
+        self.create_topic(name, partitions, **options)
         return name
+
+    def source(self, topic):
+        """The source clause of CREATE PIPELINE."""
+        return f"KAFKA '{self.address}/{topic}'"
 
     def producer(self, codec="none"):
         if codec not in self.producers:
@@ -31,12 +35,12 @@ class Cluster(AbstractContextManager):
             self.producers[codec] = Producer(QUIET | settings)
         return self.producers[codec]
 
-    def produce(self, topic, values, partition=0, codec="none"):
+    def produce(self, topic, values, partition=0, codec="none", **attributes):
         """Appends values and waits for the acknowledgements. None is a tombstone."""
         producer, errors = self.producer(codec), []
         producer.list_topics(topic, timeout=30)
         for value in values:
-            producer.produce(topic, value, partition=partition, on_delivery=lambda error, _: errors.append(error))
+            producer.produce(topic, value, partition=partition, on_delivery=lambda error, _: errors.append(error), **attributes)
         assert producer.flush(60) == 0
         assert not any(errors), errors
 
@@ -73,22 +77,6 @@ class MockCluster(Cluster):
     def create_topic(self, name, partitions=1):
         self.call("topic_create", name.encode(), partitions, 1)
 
-    def delete_topic(self, name):
-        self.producers.clear()
-        self.call("topic_delete", name.encode())
-
-    def set_leader(self, topic, partition, broker):
-        self.call("partition_set_leader", topic.encode(), partition, broker)
-
-    def set_down(self, broker):
-        self.call("broker_set_down", broker)
-
-    def set_up(self, broker):
-        self.call("broker_set_up", broker)
-
-    def expire(self, topic, partition, before):
-        self.call("partition_delete_records", topic.encode(), c_int(partition), c_int64(before))
-
     def close(self):
         super().close()
         self.library.rd_kafka_mock_cluster_destroy(self.cluster)
@@ -102,16 +90,26 @@ class RealCluster(Cluster):
         self.admin, self.topics = AdminClient(QUIET | {"bootstrap.servers": address, "allow.auto.create.topics": False}), []
         super().__init__(address, [f"{broker.host}:{broker.port}" for broker in self.admin.list_topics(timeout=30).brokers.values()])
 
-    def create_topic(self, name, partitions=1):
-        self.admin.create_topics([NewTopic(name, partitions, config={"max.message.bytes": str(8 << 20)})])[name].result(60)
+    def partitions(self, topic):
+        return list(self.admin.list_topics(topic, timeout=30).topics[topic].partitions.values())
+
+    def create_topic(self, name, partitions=1, config=None, **options):
+        topic = NewTopic(name, partitions, config={"max.message.bytes": str(8 << 20)} | (config or {}), **options)
+        self.admin.create_topics([topic])[name].result(60)
         self.topics.append(name)
         # The controller answers before the brokers know the topic.
-        eventually(lambda: sum(found.leader >= 0 for found in self.admin.list_topics(name, timeout=30).topics[name].partitions.values()), partitions)
+        eventually(lambda: sum(found.leader >= 0 for found in self.partitions(name)), partitions)
+
+    def delete_topic(self, name):
+        self.producers.clear()
+        self.admin.delete_topics([name])[name].result(60)
+        self.topics.remove(name)
+        eventually(lambda: self.partitions(name), [])
 
     def close(self):
         super().close()
-        for name in self.topics:
-            self.admin.delete_topics([name])[name].result(60)
+        for name in list(self.topics):
+            self.delete_topic(name)
 
 
 def any_cluster():

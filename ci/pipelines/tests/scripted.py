@@ -1,24 +1,18 @@
-"""A Kafka broker whose log a test writes: transactions, compaction, damage, TLS and SASL, which librdkafka's mock lacks."""
+"""A Kafka broker whose log a test writes: damage, huge gaps, stalls and unusual answers. It has no leader epochs."""
 
 import gzip
-import hashlib
-import hmac
 import io
-import os
 import socket
 import socketserver
 import struct
 import threading
 import time
-from base64 import b64decode, b64encode
 from contextlib import suppress
 
 PRODUCE, FETCH, LIST_OFFSETS, METADATA, SASL_HANDSHAKE, API_VERSIONS, SASL_AUTHENTICATE = 0, 1, 2, 3, 17, 18, 36
 # Clients infer the record format from the version of PRODUCE.
 SUPPORTED = {PRODUCE: 3, FETCH: 4, LIST_OFFSETS: 2, METADATA: 4, SASL_HANDSHAKE: 1, API_VERSIONS: 0, SASL_AUTHENTICATE: 0}
-OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC, TOPIC_AUTHORIZATION_FAILED = 1, 3, 29
-UNSUPPORTED_MECHANISM, UNSUPPORTED_VERSION, AUTHENTICATION_FAILED = 33, 35, 58
-USER, PASSWORD = "loader", "correct-horse"
+OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC, UNSUPPORTED_VERSION, AUTHENTICATION_FAILED = 1, 3, 35, 58
 
 
 def pack(layout, *values):
@@ -66,30 +60,16 @@ class Log:
     """A partition."""
 
     def __init__(self):
-        self.end, self.batches, self.open, self.aborted = 0, [], {}, []
+        self.end, self.batches = 0, []
 
-    @property
-    def stable(self):
-        return min([self.end, *self.open.values()])
-
-    def append(self, values, producer=-1, marker=None, corrupt=False, compress=False):
+    def append(self, values, corrupt=False, compress=False):
         """Appends a record batch. None is a tombstone, and `...` a record that compaction removed."""
-        key = b"key" if marker is None else pack("hh", 0, marker)
         kept = [(delta, value) for delta, value in enumerate(values) if value is not ...]
-        records = [varbytes(bytes(2) + varint(delta) + varbytes(key) + varbytes(value) + varint(0)) for delta, value in kept]
-        attributes = (producer >= 0) << 4 | (marker is not None) << 5 | compress
+        records = [varbytes(bytes(2) + varint(delta) + varbytes(None) + varbytes(value) + varint(0)) for delta, value in kept]
         body = b"".join(records)
-        checked = pack("hi16xq6xi", attributes, len(values) - 1, producer, len(records)) + (gzip.compress(body) if compress else body)
-        if producer >= 0:
-            self.open.setdefault(producer, self.end)
+        checked = pack("hi16xq6xi", compress, len(values) - 1, -1, len(records)) + (gzip.compress(body) if compress else body)
         self.batches.append((self.end + len(values), pack("q", self.end) + blob(pack("4xbI", 2, checksum(checked) ^ corrupt) + checked)))
         self.end += len(values)
-
-    def finish(self, producer, commit):
-        if not commit:
-            self.aborted.append((producer, self.open[producer], self.end))
-        self.append([pack("hi", 0, 0)], producer, marker=commit)
-        del self.open[producer]
 
     def read(self, offset, end, limit):
         """Like Kafka, returns the first batch whole and cuts the rest at the limit."""
@@ -125,24 +105,18 @@ class Connection(socketserver.BaseRequestHandler):
     def handle(self):
         broker = self.server
         broker.connections += 1
-        self.authenticated, self.transcript, self.salt = broker.mechanism is None, None, os.urandom(16)
         handlers = {FETCH: self.fetch, LIST_OFFSETS: self.list_offsets, METADATA: self.metadata}
-        public = {API_VERSIONS: self.api_versions, SASL_HANDSHAKE: self.handshake, SASL_AUTHENTICATE: self.authenticate}
+        handlers |= {API_VERSIONS: self.api_versions, SASL_HANDSHAKE: self.handshake, SASL_AUTHENTICATE: self.authenticate}
         self.request.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        with suppress(OSError):
-            peer = broker.tls.wrap_socket(self.request, server_side=True) if broker.tls else self.request
-            with peer, peer.makefile("rb") as stream:
-                while size := stream.read(4):
-                    request = Request(stream.read(*struct.unpack(">i", size)))
-                    api, self.version, correlation = request.take("hhi")
-                    request.string()
-                    broker.requested.add(api)
-                    handler = (public | handlers if self.authenticated else public).get(api)
-                    if handler is None:
-                        return
-                    # Like a quota, the delay begins with the first fetch.
-                    time.sleep(broker.delay if FETCH in broker.requested else 0)
-                    peer.sendall(blob(pack("i", correlation) + handler(request)))
+        with suppress(OSError), self.request.makefile("rb") as stream:
+            while size := stream.read(4):
+                request = Request(stream.read(*struct.unpack(">i", size)))
+                api, self.version, correlation = request.take("hhi")
+                request.string()
+                broker.requested.add(api)
+                # Like a quota, the delay begins with the first fetch.
+                time.sleep(broker.delay if FETCH in broker.requested else 0)
+                self.request.sendall(blob(pack("i", correlation) + handlers[api](request)))
 
     def api_versions(self, _):
         return pack("h", UNSUPPORTED_VERSION if self.version else 0) + array([pack("hhh", api, 0, last) for api, last in SUPPORTED.items()])
@@ -154,62 +128,39 @@ class Connection(socketserver.BaseRequestHandler):
             return pack("i", 0) + array([]) + text("scripted") + pack("i", -1) + topics
         only = array([pack("i", 1)])
         partitions = array([pack("hii", 0, number, 1) + only + only for number in range(len(self.server.logs))])
-        brokers = array([pack("i", 1) + text("127.0.0.1") + pack("ih", self.server.advertised_port, -1)])
+        brokers = array([pack("i", 1) + text(self.server.advertised_host) + pack("ih", self.server.advertised_port, -1)])
         topics = request.each(lambda: pack("h", 0) + text(request.string()) + pack("?", False) + partitions)
         return pack("i", 0) + brokers + text("scripted") + pack("i", 1) + topics
 
     def list_offsets(self, request):
-        (committed,) = request.take("4xb")
+        request.take("5x")
 
         def answer(number, which):
             log = self.server.logs[number]
-            return pack("ihqq", number, 0, -1, {-2: 0, -1: log.stable if committed else log.end}[which])
+            return pack("ihqq", number, 0, -1, {-2: 0, -1: log.end}[which])
 
         return pack("i", 0) + request.partitions("iq", answer)
 
     def fetch(self, request):
-        broker, (wait, committed), sizes = self.server, request.take("4xi8xb"), []
+        broker, (wait,), sizes = self.server, request.take("4xi9x"), []
 
         def answer(number, offset, limit):
             log = broker.logs[number]
-            stable, end = log.stable, log.end
-            data = b"" if broker.withholds or broker.fetch_error else log.read(offset, stable if committed else end, min(limit, broker.fetch_bytes))
+            end = log.end
+            data = b"" if broker.withholds or broker.fetch_error else log.read(offset, end, min(limit, broker.fetch_bytes))
             sizes.append(len(data))
-            aborted = array([pack("qq", producer, first) for producer, first, last in log.aborted if committed and last >= offset])
-            return pack("ihqq", number, broker.fetch_error, end, stable) + aborted + blob(data)
+            return pack("ihqq", number, broker.fetch_error, end, end) + array([]) + blob(data)
 
         response = pack("i", 0) + request.partitions("iqi", answer)
         time.sleep(0 if any(sizes) else wait / 1000)
         return response
 
     def handshake(self, request):
-        return pack("h", 0 if request.string() == self.server.mechanism else UNSUPPORTED_MECHANISM) + array([text(self.server.mechanism)])
+        return pack("h", 0) + array([text(request.string())])
 
     def authenticate(self, request):
-        message = request.string("i")
-        if self.server.mechanism == "PLAIN":
-            self.authenticated = message == f"\0{USER}\0{PASSWORD}"
-            reply = "" if self.authenticated else None
-        else:
-            reply = self.scram(message, "sha" + self.server.mechanism[-3:])
-        if reply is None:
-            # Quotes the request, so that tests see whether a password gets into an error message.
-            return pack("h", AUTHENTICATION_FAILED) + text("invalid credentials: " + message.replace("\0", " ")) + blob(b"")
-        return pack("hh", 0, -1) + blob(reply.encode())
-
-    def scram(self, message, digest):
-        """The server's side of RFC 5802."""
-        if self.transcript is None:
-            user, nonce = message.split(",", 3)[2:]
-            challenge = f"{nonce}{self.salt.hex()},s={b64encode(self.salt).decode()},i=4096"
-            self.transcript = f"{user},{nonce},{challenge}"
-            return challenge if user == f"n={USER}" else None
-        final, proof = message.rsplit(",p=", 1)
-        signed, salted = f"{self.transcript},{final}".encode(), hashlib.pbkdf2_hmac(digest, PASSWORD.encode(), self.salt, 4096)
-        client_key, server_key = (hmac.digest(salted, name, digest) for name in (b"Client Key", b"Server Key"))
-        signature = hmac.digest(hashlib.new(digest, client_key).digest(), signed, digest)
-        self.authenticated = b64decode(proof) == bytes(a ^ b for a, b in zip(client_key, signature, strict=True))
-        return "v=" + b64encode(hmac.digest(server_key, signed, digest)).decode() if self.authenticated else None
+        """Refuses and quotes the login, so that tests see whether a secret gets into an error message."""
+        return pack("h", AUTHENTICATION_FAILED) + text("invalid credentials: " + request.string("i").replace("\0", " ")) + blob(b"")
 
 
 class ScriptedBroker(socketserver.ThreadingTCPServer):
@@ -227,7 +178,7 @@ class ScriptedBroker(socketserver.ThreadingTCPServer):
         threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
 
     def reset(self):
-        self.logs, self.advertised_port, self.tls, self.mechanism = [Log()], self.port, None, None
+        self.logs, self.advertised_host, self.advertised_port = [Log()], "127.0.0.1", self.port
         self.fetch_bytes, self.fetch_error, self.withholds, self.starting = 1 << 30, 0, False, False
         self.connections, self.requested, self.delay = 0, set(), 0
 

@@ -1,19 +1,22 @@
-"""Kafka pipelines on any cluster: the mock, or the real one that STOA_TEST_KAFKA names."""
+"""Kafka pipelines on Apache Kafka, or on the cluster that STOA_TEST_KAFKA names."""
 
 import json
+import os
 import random
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import nullcontext
 
 import pymysql
 import pytest
-from brokers import any_cluster
+from brokers import RealCluster
 from harness import eventually
 from loading import Pipeline, lines, serving
 
 
 @pytest.fixture(scope="module")
-def kafka():
-    with any_cluster() as cluster:
+def kafka(request):
+    address = os.environ.get("STOA_TEST_KAFKA")
+    with RealCluster(address) if address else nullcontext(request.getfixturevalue("apache_kafka")) as cluster:
         yield cluster
 
 
