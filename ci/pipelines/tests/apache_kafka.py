@@ -7,15 +7,30 @@ from contextlib import closing, contextmanager
 
 import pytest
 from brokers import QUIET, RealCluster
-from confluent_kafka import OFFSET_BEGINNING, Consumer, ElectionType, KafkaError, KafkaException, Producer, TopicPartition
+from confluent_kafka import (
+    OFFSET_BEGINNING,
+    Consumer,
+    ElectionType,
+    KafkaError,
+    KafkaException,
+    Producer,
+    TopicPartition,
+)
 from confluent_kafka.admin import AlterConfigOpType, ConfigEntry, ConfigResource
 from harness import HOST, Process, free_port
 from maven import JAVA, class_path
 
 VERSION = "4.1.2"
-ARTIFACTS = ["org.slf4j:slf4j-simple:2.0.17", "org.slf4j:slf4j-api:2.0.17", f"org.apache.kafka:kafka_2.13:{VERSION}"]
+ARTIFACTS = [
+    "org.slf4j:slf4j-simple:2.0.17",
+    "org.slf4j:slf4j-api:2.0.17",
+    f"org.apache.kafka:kafka_2.13:{VERSION}",
+]
 CLUSTER_ID = "c3RvYS10ZXN0LWthZmthMA"
-LOGGING = [f"-Dorg.slf4j.simpleLogger.{option}" for option in ("defaultLogLevel=warn", "log.kafka.server.KafkaRaftServer=info")]
+LOGGING = [
+    f"-Dorg.slf4j.simpleLogger.{option}"
+    for option in ("defaultLogLevel=warn", "log.kafka.server.KafkaRaftServer=info")
+]
 SETTINGS = {
     "controller.listener.names": "CONTROLLER",
     "inter.broker.listener.name": "PLAINTEXT",
@@ -41,23 +56,61 @@ class KafkaNode(Process):
 
     def __init__(self, directory, number, listeners, settings, options):
         java = [*JAVA, *LOGGING, *options, "-cp", class_path(*ARTIFACTS)]
-        super().__init__([*java, "kafka.Kafka", "server.properties"], directory, {}, "Kafka Server started")
-        self.addresses = {name: f"{HOST}:{port}" for name, (_, port) in listeners.items()}
-        protocols = {"CONTROLLER": "PLAINTEXT", "PLAINTEXT": "PLAINTEXT"} | {name: protocol for name, (protocol, _) in listeners.items()}
+        super().__init__(
+            [*java, "kafka.Kafka", "server.properties"],
+            directory,
+            {},
+            "Kafka Server started",
+        )
+        self.addresses = {
+            name: f"{HOST}:{port}" for name, (_, port) in listeners.items()
+        }
+        protocols = {"CONTROLLER": "PLAINTEXT", "PLAINTEXT": "PLAINTEXT"} | {
+            name: protocol for name, (protocol, _) in listeners.items()
+        }
         own = {
             "node.id": number,
-            "process.roles": ",".join({"controller" if name == "CONTROLLER" else "broker" for name in listeners}),
+            "process.roles": ",".join(
+                {
+                    "controller" if name == "CONTROLLER" else "broker"
+                    for name in listeners
+                }
+            ),
             "log.dirs": directory / "data",
-            "listeners": ",".join(f"{name}://{address}" for name, address in self.addresses.items()),
-            "listener.security.protocol.map": ",".join(map(":".join, protocols.items())),
+            "listeners": ",".join(
+                f"{name}://{address}" for name, address in self.addresses.items()
+            ),
+            "listener.security.protocol.map": ",".join(
+                map(":".join, protocols.items())
+            ),
         }
-        (directory / "server.properties").write_text("".join(f"{key}={value}\n" for key, value in (SETTINGS | own | settings).items()))
+        (directory / "server.properties").write_text(
+            "".join(
+                f"{key}={value}\n" for key, value in (SETTINGS | own | settings).items()
+            )
+        )
         if "CONTROLLER" in listeners:
-            command = [*java, "kafka.tools.StorageTool", "format", "-t", CLUSTER_ID, "-c", "server.properties"]
-            subprocess.run(command, cwd=directory, check=True, timeout=120, stdout=subprocess.DEVNULL)
+            command = [
+                *java,
+                "kafka.tools.StorageTool",
+                "format",
+                "-t",
+                CLUSTER_ID,
+                "-c",
+                "server.properties",
+            ]
+            subprocess.run(
+                command,
+                cwd=directory,
+                check=True,
+                timeout=120,
+                stdout=subprocess.DEVNULL,
+            )
         else:
             (directory / "data").mkdir()
-            (directory / "data/meta.properties").write_text(f"version=1\ncluster.id={CLUSTER_ID}\nnode.id={number}\n")
+            (directory / "data/meta.properties").write_text(
+                f"version=1\ncluster.id={CLUSTER_ID}\nnode.id={number}\n"
+            )
 
 
 class ApacheKafka(RealCluster):
@@ -65,10 +118,19 @@ class ApacheKafka(RealCluster):
 
     def __init__(self, brokers):
         self.brokers = brokers
-        super().__init__(",".join(broker.addresses["PLAINTEXT"] for broker in brokers.values()))
+        super().__init__(
+            ",".join(broker.addresses["PLAINTEXT"] for broker in brokers.values())
+        )
 
     def transactional_producer(self, codec="none"):
-        producer = Producer(QUIET | {"bootstrap.servers": self.address, "transactional.id": uuid.uuid4().hex, "compression.type": codec})
+        producer = Producer(
+            QUIET
+            | {
+                "bootstrap.servers": self.address,
+                "transactional.id": uuid.uuid4().hex,
+                "compression.type": codec,
+            }
+        )
         producer.init_transactions(60)
         return producer
 
@@ -83,7 +145,12 @@ class ApacheKafka(RealCluster):
         return producer
 
     def consumer(self):
-        settings = {"bootstrap.servers": self.address, "group.id": "tests", "enable.auto.commit": False, "enable.partition.eof": True}
+        settings = {
+            "bootstrap.servers": self.address,
+            "group.id": "tests",
+            "enable.auto.commit": False,
+            "enable.partition.eof": True,
+        }
         return closing(Consumer(QUIET | settings))
 
     def consume(self, topic):
@@ -105,7 +172,13 @@ class ApacheKafka(RealCluster):
                 return None
 
     def configure(self, topic, key, value):
-        change = ConfigResource("TOPIC", topic, incremental_configs=[ConfigEntry(key, value, incremental_operation=AlterConfigOpType.SET)])
+        change = ConfigResource(
+            "TOPIC",
+            topic,
+            incremental_configs=[
+                ConfigEntry(key, value, incremental_operation=AlterConfigOpType.SET)
+            ],
+        )
         self.admin.incremental_alter_configs([change])[change].result(30)
 
     def elect_preferred_leaders(self):
@@ -122,16 +195,35 @@ def running(directory, brokers=1, settings=None, listeners=None, options=()):
 
     Several brokers have a separate controller, so that any of them can be killed.
     """
-    protocols, controller, port = {"PLAINTEXT": "PLAINTEXT"} | (listeners or {}), 1 if brokers == 1 else 0, free_port()
-    layout = {number + 1: {name: (protocol, free_port()) for name, protocol in protocols.items()} for number in range(brokers)}
+    protocols, controller, port = (
+        {"PLAINTEXT": "PLAINTEXT"} | (listeners or {}),
+        1 if brokers == 1 else 0,
+        free_port(),
+    )
+    layout = {
+        number + 1: {
+            name: (protocol, free_port()) for name, protocol in protocols.items()
+        }
+        for number in range(brokers)
+    }
     layout.setdefault(controller, {})["CONTROLLER"] = ("PLAINTEXT", port)
-    shared = {f"{kind}.replication.factor": brokers for kind in ("default", "offsets.topic", "transaction.state.log")}
-    shared |= {"controller.quorum.voters": f"{controller}@{HOST}:{port}"} | (settings or {})
-    nodes = {number: KafkaNode(directory / f"kafka{number}", number, own, shared, options) for number, own in layout.items()}
+    shared = {
+        f"{kind}.replication.factor": brokers
+        for kind in ("default", "offsets.topic", "transaction.state.log")
+    }
+    shared |= {"controller.quorum.voters": f"{controller}@{HOST}:{port}"} | (
+        settings or {}
+    )
+    nodes = {
+        number: KafkaNode(directory / f"kafka{number}", number, own, shared, options)
+        for number, own in layout.items()
+    }
     try:
         with ThreadPoolExecutor(len(nodes)) as pool:
             list(pool.map(KafkaNode.start, nodes.values()))
-        with ApacheKafka({number: node for number, node in nodes.items() if number > 0}) as cluster:
+        with ApacheKafka(
+            {number: node for number, node in nodes.items() if number > 0}
+        ) as cluster:
             yield cluster
     finally:
         for node in nodes.values():

@@ -11,6 +11,8 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from harness import eventually
 
 QUIET = {"enable.metrics.push": False, "log_level": 0, "reconnect.backoff.max.ms": 500}
+# A real broker may refuse the first request for a new topic, and the retry must not be overtaken.
+ORDERED = {"enable.idempotence": True, "max.in.flight": 1}
 
 
 class Cluster(AbstractContextManager):
@@ -18,7 +20,9 @@ class Cluster(AbstractContextManager):
 
     def __init__(self, address, advertised):
         self.address, self.producers = address, {}
-        self.allowed = sorted({f"kafka://{broker}" for broker in [*address.split(","), *advertised]})
+        self.allowed = sorted(
+            {f"kafka://{broker}" for broker in [*address.split(","), *advertised]}
+        )
 
     def new_topic(self, partitions=1, **options):
         name = f"stoa-test-{uuid.uuid4().hex}"
@@ -31,8 +35,14 @@ class Cluster(AbstractContextManager):
 
     def producer(self, codec="none"):
         if codec not in self.producers:
-            settings = {"bootstrap.servers": self.address, "compression.type": codec, "message.max.bytes": 32 << 20}
-            self.producers[codec] = Producer(QUIET | settings)
+            settings = {
+                "bootstrap.servers": self.address,
+                "compression.type": codec,
+                "message.max.bytes": 32 << 20,
+            }
+            self.producers[codec] = Producer(
+                QUIET | settings | (ORDERED if isinstance(self, RealCluster) else {})
+            )
         return self.producers[codec]
 
     def produce(self, topic, values, partition=0, codec="none", **attributes):
@@ -40,7 +50,13 @@ class Cluster(AbstractContextManager):
         producer, errors = self.producer(codec), []
         producer.list_topics(topic, timeout=30)
         for value in values:
-            producer.produce(topic, value, partition=partition, on_delivery=lambda error, _: errors.append(error), **attributes)
+            producer.produce(
+                topic,
+                value,
+                partition=partition,
+                on_delivery=lambda error, _: errors.append(error),
+                **attributes,
+            )
         assert producer.flush(60) == 0
         assert not any(errors), errors
 
@@ -57,12 +73,25 @@ class MockCluster(Cluster):
     def __init__(self, brokers=1):
         # The extension module links the librdkafka of its wheel.
         self.library = ctypes.CDLL(cimpl.__file__)
-        config, error = self.create("conf_new"), (ctypes.create_string_buffer(256), c_size_t(256))
+        config, error = (
+            self.create("conf_new"),
+            (ctypes.create_string_buffer(256), c_size_t(256)),
+        )
         for key, value in QUIET.items():
-            assert self.library.rd_kafka_conf_set(config, key.encode(), str(value).encode(), *error) == 0
+            assert (
+                self.library.rd_kafka_conf_set(
+                    config, key.encode(), str(value).encode(), *error
+                )
+                == 0
+            )
         self.handle = self.create("new", 0, config, *error)
         self.cluster = self.create("mock_cluster_new", self.handle, brokers)
-        super().__init__(ctypes.cast(self.create("mock_cluster_bootstraps", self.cluster), c_char_p).value.decode(), [])
+        super().__init__(
+            ctypes.cast(
+                self.create("mock_cluster_bootstraps", self.cluster), c_char_p
+            ).value.decode(),
+            [],
+        )
 
     def create(self, name, *arguments):
         function = self.library[f"rd_kafka_{name}"]
@@ -72,7 +101,9 @@ class MockCluster(Cluster):
         return c_void_p(pointer)
 
     def call(self, name, *arguments):
-        assert self.library[f"rd_kafka_mock_{name}"](self.cluster, *arguments) == 0, name
+        assert self.library[f"rd_kafka_mock_{name}"](self.cluster, *arguments) == 0, (
+            name
+        )
 
     def create_topic(self, name, partitions=1):
         self.call("topic_create", name.encode(), partitions, 1)
@@ -87,18 +118,40 @@ class RealCluster(Cluster):
     """A plaintext listener. The topics that the tests create are deleted afterwards."""
 
     def __init__(self, address):
-        self.admin, self.topics = AdminClient(QUIET | {"bootstrap.servers": address, "allow.auto.create.topics": False}), []
-        super().__init__(address, [f"{broker.host}:{broker.port}" for broker in self.admin.list_topics(timeout=30).brokers.values()])
+        self.admin, self.topics = (
+            AdminClient(
+                QUIET
+                | {"bootstrap.servers": address, "allow.auto.create.topics": False}
+            ),
+            [],
+        )
+        super().__init__(
+            address,
+            [
+                f"{broker.host}:{broker.port}"
+                for broker in self.admin.list_topics(timeout=30).brokers.values()
+            ],
+        )
 
     def partitions(self, topic):
-        return list(self.admin.list_topics(topic, timeout=30).topics[topic].partitions.values())
+        return list(
+            self.admin.list_topics(topic, timeout=30).topics[topic].partitions.values()
+        )
 
     def create_topic(self, name, partitions=1, config=None, **options):
-        topic = NewTopic(name, partitions, config={"max.message.bytes": str(8 << 20)} | (config or {}), **options)
+        topic = NewTopic(
+            name,
+            partitions,
+            config={"max.message.bytes": str(8 << 20)} | (config or {}),
+            **options,
+        )
         self.admin.create_topics([topic])[name].result(60)
         self.topics.append(name)
         # The controller answers before the brokers know the topic.
-        eventually(lambda: sum(found.leader >= 0 for found in self.partitions(name)), partitions)
+        eventually(
+            lambda: sum(found.leader >= 0 for found in self.partitions(name)),
+            partitions,
+        )
 
     def delete_topic(self, name):
         self.producers.clear()

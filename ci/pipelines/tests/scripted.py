@@ -9,10 +9,31 @@ import threading
 import time
 from contextlib import suppress
 
-PRODUCE, FETCH, LIST_OFFSETS, METADATA, SASL_HANDSHAKE, API_VERSIONS, SASL_AUTHENTICATE = 0, 1, 2, 3, 17, 18, 36
+(
+    PRODUCE,
+    FETCH,
+    LIST_OFFSETS,
+    METADATA,
+    SASL_HANDSHAKE,
+    API_VERSIONS,
+    SASL_AUTHENTICATE,
+) = 0, 1, 2, 3, 17, 18, 36
 # Clients infer the record format from the version of PRODUCE.
-SUPPORTED = {PRODUCE: 3, FETCH: 4, LIST_OFFSETS: 2, METADATA: 4, SASL_HANDSHAKE: 1, API_VERSIONS: 0, SASL_AUTHENTICATE: 0}
-OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC, UNSUPPORTED_VERSION, AUTHENTICATION_FAILED = 1, 3, 35, 58
+SUPPORTED = {
+    PRODUCE: 3,
+    FETCH: 4,
+    LIST_OFFSETS: 2,
+    METADATA: 4,
+    SASL_HANDSHAKE: 1,
+    API_VERSIONS: 0,
+    SASL_AUTHENTICATE: 0,
+}
+OFFSET_OUT_OF_RANGE, UNKNOWN_TOPIC, UNSUPPORTED_VERSION, AUTHENTICATION_FAILED = (
+    1,
+    3,
+    35,
+    58,
+)
 
 
 def pack(layout, *values):
@@ -64,11 +85,26 @@ class Log:
 
     def append(self, values, corrupt=False, compress=False):
         """Appends a record batch. None is a tombstone, and `...` a record that compaction removed."""
-        kept = [(delta, value) for delta, value in enumerate(values) if value is not ...]
-        records = [varbytes(bytes(2) + varint(delta) + varbytes(None) + varbytes(value) + varint(0)) for delta, value in kept]
+        kept = [
+            (delta, value) for delta, value in enumerate(values) if value is not ...
+        ]
+        records = [
+            varbytes(
+                bytes(2) + varint(delta) + varbytes(None) + varbytes(value) + varint(0)
+            )
+            for delta, value in kept
+        ]
         body = b"".join(records)
-        checked = pack("hi16xq6xi", compress, len(values) - 1, -1, len(records)) + (gzip.compress(body) if compress else body)
-        self.batches.append((self.end + len(values), pack("q", self.end) + blob(pack("4xbI", 2, checksum(checked) ^ corrupt) + checked)))
+        checked = pack("hi16xq6xi", compress, len(values) - 1, -1, len(records)) + (
+            gzip.compress(body) if compress else body
+        )
+        self.batches.append(
+            (
+                self.end + len(values),
+                pack("q", self.end)
+                + blob(pack("4xbI", 2, checksum(checked) ^ corrupt) + checked),
+            )
+        )
         self.end += len(values)
 
     def read(self, offset, end, limit):
@@ -92,7 +128,9 @@ class Request(io.BytesIO):
         return array([answer() for _ in range(*self.take("i"))])
 
     def partitions(self, layout, answer):
-        return self.each(lambda: text(self.string()) + self.each(lambda: answer(*self.take(layout))))
+        return self.each(
+            lambda: text(self.string()) + self.each(lambda: answer(*self.take(layout)))
+        )
 
 
 class Connection(socketserver.BaseRequestHandler):
@@ -105,8 +143,16 @@ class Connection(socketserver.BaseRequestHandler):
     def handle(self):
         broker = self.server
         broker.connections += 1
-        handlers = {FETCH: self.fetch, LIST_OFFSETS: self.list_offsets, METADATA: self.metadata}
-        handlers |= {API_VERSIONS: self.api_versions, SASL_HANDSHAKE: self.handshake, SASL_AUTHENTICATE: self.authenticate}
+        handlers = {
+            FETCH: self.fetch,
+            LIST_OFFSETS: self.list_offsets,
+            METADATA: self.metadata,
+        }
+        handlers |= {
+            API_VERSIONS: self.api_versions,
+            SASL_HANDSHAKE: self.handshake,
+            SASL_AUTHENTICATE: self.authenticate,
+        }
         self.request.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         with suppress(OSError), self.request.makefile("rb") as stream:
             while size := stream.read(4):
@@ -116,20 +162,46 @@ class Connection(socketserver.BaseRequestHandler):
                 broker.requested.add(api)
                 # Like a quota, the delay begins with the first fetch.
                 time.sleep(broker.delay if FETCH in broker.requested else 0)
-                self.request.sendall(blob(pack("i", correlation) + handlers[api](request)))
+                self.request.sendall(
+                    blob(pack("i", correlation) + handlers[api](request))
+                )
 
     def api_versions(self, _):
-        return pack("h", UNSUPPORTED_VERSION if self.version else 0) + array([pack("hhh", api, 0, last) for api, last in SUPPORTED.items()])
+        return pack("h", UNSUPPORTED_VERSION if self.version else 0) + array(
+            [pack("hhh", api, 0, last) for api, last in SUPPORTED.items()]
+        )
 
     def metadata(self, request):
         if self.server.starting:
             # Until the controller has informed it, a broker with ZooKeeper knows neither brokers nor topics.
-            topics = request.each(lambda: pack("h", UNKNOWN_TOPIC) + text(request.string()) + pack("?", False) + array([]))
+            topics = request.each(
+                lambda: (
+                    pack("h", UNKNOWN_TOPIC)
+                    + text(request.string())
+                    + pack("?", False)
+                    + array([])
+                )
+            )
             return pack("i", 0) + array([]) + text("scripted") + pack("i", -1) + topics
         only = array([pack("i", 1)])
-        partitions = array([pack("hii", 0, number, 1) + only + only for number in range(len(self.server.logs))])
-        brokers = array([pack("i", 1) + text(self.server.advertised_host) + pack("ih", self.server.advertised_port, -1)])
-        topics = request.each(lambda: pack("h", 0) + text(request.string()) + pack("?", False) + partitions)
+        partitions = array(
+            [
+                pack("hii", 0, number, 1) + only + only
+                for number in range(len(self.server.logs))
+            ]
+        )
+        brokers = array(
+            [
+                pack("i", 1)
+                + text(self.server.advertised_host)
+                + pack("ih", self.server.advertised_port, -1)
+            ]
+        )
+        topics = request.each(
+            lambda: (
+                pack("h", 0) + text(request.string()) + pack("?", False) + partitions
+            )
+        )
         return pack("i", 0) + brokers + text("scripted") + pack("i", 1) + topics
 
     def list_offsets(self, request):
@@ -147,9 +219,17 @@ class Connection(socketserver.BaseRequestHandler):
         def answer(number, offset, limit):
             log = broker.logs[number]
             end = log.end
-            data = b"" if broker.withholds or broker.fetch_error else log.read(offset, end, min(limit, broker.fetch_bytes))
+            data = (
+                b""
+                if broker.withholds or broker.fetch_error
+                else log.read(offset, end, min(limit, broker.fetch_bytes))
+            )
             sizes.append(len(data))
-            return pack("ihqq", number, broker.fetch_error, end, end) + array([]) + blob(data)
+            return (
+                pack("ihqq", number, broker.fetch_error, end, end)
+                + array([])
+                + blob(data)
+            )
 
         response = pack("i", 0) + request.partitions("iqi", answer)
         time.sleep(0 if any(sizes) else wait / 1000)
@@ -160,7 +240,11 @@ class Connection(socketserver.BaseRequestHandler):
 
     def authenticate(self, request):
         """Refuses and quotes the login, so that tests see whether a secret gets into an error message."""
-        return pack("h", AUTHENTICATION_FAILED) + text("invalid credentials: " + request.string("i").replace("\0", " ")) + blob(b"")
+        return (
+            pack("h", AUTHENTICATION_FAILED)
+            + text("invalid credentials: " + request.string("i").replace("\0", " "))
+            + blob(b"")
+        )
 
 
 class ScriptedBroker(socketserver.ThreadingTCPServer):
@@ -178,8 +262,17 @@ class ScriptedBroker(socketserver.ThreadingTCPServer):
         threading.Thread(target=self.serve_forever, args=(0.05,), daemon=True).start()
 
     def reset(self):
-        self.logs, self.advertised_host, self.advertised_port = [Log()], "127.0.0.1", self.port
-        self.fetch_bytes, self.fetch_error, self.withholds, self.starting = 1 << 30, 0, False, False
+        self.logs, self.advertised_host, self.advertised_port = (
+            [Log()],
+            "127.0.0.1",
+            self.port,
+        )
+        self.fetch_bytes, self.fetch_error, self.withholds, self.starting = (
+            1 << 30,
+            0,
+            False,
+            False,
+        )
         self.connections, self.requested, self.delay = 0, set(), 0
 
     def __exit__(self, *_):

@@ -36,7 +36,12 @@ def test_cut_and_empty_record_batches(stoa, broker, source):
             log.append([...])
     pipeline = Pipeline(stoa, source).run()
     assert (pipeline.ids(), pipeline.cursors()) == ([0, 1], [log.end])
-    assert broker.requested <= {scripted.API_VERSIONS, scripted.METADATA, scripted.LIST_OFFSETS, scripted.FETCH}
+    assert broker.requested <= {
+        scripted.API_VERSIONS,
+        scripted.METADATA,
+        scripted.LIST_OFFSETS,
+        scripted.FETCH,
+    }
 
 
 def test_two_batches_cross_a_gap_of_any_size(stoa, broker, source):
@@ -58,7 +63,9 @@ def test_a_long_backlog_is_read_in_large_slices(stoa, broker, source):
 
 def test_a_slow_fetch_does_not_depend_on_metadata(stoa, broker, source):
     broker.logs[0].append([b"1"])
-    pipeline = Pipeline(stoa, f"{source} CONFIG {literal({'operation.timeout.ms': '3000'})}")
+    pipeline = Pipeline(
+        stoa, f"{source} CONFIG {literal({'operation.timeout.ms': '3000'})}"
+    )
     broker.delay = 0.8
     assert pipeline.run().ids() == [1]
 
@@ -97,7 +104,9 @@ def test_a_timeout_skips_nothing(stoa, broker, source):
 def test_stop_cancels_a_stalled_read(stoa, broker, source):
     broker.logs[0].append([b"1"])
     broker.withholds = True
-    with Pipeline(stoa, f"{source} CONFIG {literal({'operation.timeout.ms': '3600000'})}") as pipeline:
+    with Pipeline(
+        stoa, f"{source} CONFIG {literal({'operation.timeout.ms': '3600000'})}"
+    ) as pipeline:
         eventually(lambda: scripted.FETCH in broker.requested)
     broker.withholds = False
     assert pipeline.run().ids() == [1]

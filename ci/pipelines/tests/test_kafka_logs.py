@@ -30,14 +30,20 @@ def test_interleaved_transactions(stoa, kafka, offsets):
     eventually(lambda: kafka.offsets(topic), (0, 7))
     first, second = kafka.begin(topic, ["-3"]), kafka.begin(topic, ["3"])
     kafka.produce(topic, ["4"])
-    pipeline = Pipeline(stoa, f"{kafka.source(topic)} MAX_OFFSETS_PER_BATCH_PARTITION {offsets}")
+    pipeline = Pipeline(
+        stoa, f"{kafka.source(topic)} MAX_OFFSETS_PER_BATCH_PARTITION {offsets}"
+    )
     assert (pipeline.run().ids(), pipeline.cursors()) == ([1, 2], [7])
     first.abort_transaction(30)
     eventually(lambda: kafka.offsets(topic), (0, 8))
     assert (pipeline.run().ids(), pipeline.cursors()) == ([1, 2], [8])
     second.commit_transaction(30)
     eventually(lambda: kafka.offsets(topic), (0, 12))
-    assert (pipeline.run().ids(), pipeline.cursors(), pipeline.status("`lag`")) == ([1, 2, 3, 4], [12], 0)
+    assert (pipeline.run().ids(), pipeline.cursors(), pipeline.status("`lag`")) == (
+        [1, 2, 3, 4],
+        [12],
+        0,
+    )
 
 
 def test_an_aborted_transaction_of_many_fetches(stoa, kafka):
@@ -50,11 +56,24 @@ def test_an_aborted_transaction_of_many_fetches(stoa, kafka):
 
 @pytest.mark.parametrize("codec", ["none", "gzip", "snappy", "lz4", "zstd"])
 def test_compaction(stoa, kafka, codec):
-    topic = kafka.new_topic(config={"cleanup.policy": "compact", "min.cleanable.dirty.ratio": "0", "segment.ms": "60000"})
-    keys, old = random.Random(1).choices(range(20), k=500), int(time.time() - 600) * 1000
+    topic = kafka.new_topic(
+        config={
+            "cleanup.policy": "compact",
+            "min.cleanable.dirty.ratio": "0",
+            "segment.ms": "60000",
+        }
+    )
+    keys, old = (
+        random.Random(1).choices(range(20), k=500),
+        int(time.time() - 600) * 1000,
+    )
     # The cleaner keeps the last record batch of each producer, without its records.
-    kafka.begin(topic, ["-1"] * 50, codec, key="0", timestamp=old).commit_transaction(30)
-    kafka.begin(topic, ["-2"] * 50, codec, key="aborted", timestamp=old).abort_transaction(30)
+    kafka.begin(topic, ["-1"] * 50, codec, key="0", timestamp=old).commit_transaction(
+        30
+    )
+    kafka.begin(
+        topic, ["-2"] * 50, codec, key="aborted", timestamp=old
+    ).abort_transaction(30)
     eventually(lambda: kafka.offsets(topic), (0, 102))
     producer = kafka.producer(codec)
     for number, key in enumerate(keys):
@@ -65,20 +84,29 @@ def test_compaction(stoa, kafka, codec):
     expected = [*sorted({key: number for number, key in enumerate(keys)}.values()), 500]
     eventually(lambda: kafka.consume(topic), lines(expected))
     for offsets in (7, 1000):
-        pipeline = Pipeline(stoa, f"{kafka.source(topic)} MAX_OFFSETS_PER_BATCH_PARTITION {offsets}").run()
+        pipeline = Pipeline(
+            stoa, f"{kafka.source(topic)} MAX_OFFSETS_PER_BATCH_PARTITION {offsets}"
+        ).run()
         assert (pipeline.ids(), pipeline.cursors()) == (expected, [603])
 
 
 def test_retention(stoa, kafka):
     topic = kafka.new_topic()
     kafka.produce(topic, ["1"])
-    strict, lenient, current = (Pipeline(stoa, kafka.source(topic), options=option).run() for option in ("SKIP ALL ERRORS", "STOP_ON_ERROR OFF", ""))
+    strict, lenient, current = (
+        Pipeline(stoa, kafka.source(topic), options=option).run()
+        for option in ("SKIP ALL ERRORS", "STOP_ON_ERROR OFF", "")
+    )
     kafka.produce(topic, ["2"])
     current.run()
     kafka.configure(topic, "retention.ms", "1")
     eventually(lambda: kafka.offsets(topic), (2, 2))
     kafka.produce(topic, ["3"], timestamp=int(time.time() + 1800) * 1000)
-    assert (current.run().ids(), lenient.run().ids(), lenient.errors("source_offset")) == ([1, 2, 3], [1, 3], [(1,)])
+    assert (
+        current.run().ids(),
+        lenient.run().ids(),
+        lenient.errors("source_offset"),
+    ) == ([1, 2, 3], [1, 3], [(1,)])
     with strict:
         strict.wait_for_error("offsets 1 to 1 of partition 0 expired", "Error")
     stoa.sql(f"ALTER PIPELINE {strict.name} SET OFFSETS EARLIEST")
@@ -88,7 +116,9 @@ def test_retention(stoa, kafka):
 def test_a_new_partition_starts_at_its_beginning(start, shape, kafka):
     topic = kafka.new_topic()
     kafka.produce(topic, ["0"])
-    pipeline = Pipeline(start(shape, kafka.allowed), f"{kafka.source(topic)} BATCH_INTERVAL 50")
+    pipeline = Pipeline(
+        start(shape, kafka.allowed), f"{kafka.source(topic)} BATCH_INTERVAL 50"
+    )
     pipeline.sql(f"ALTER PIPELINE {pipeline.name} SET OFFSETS LATEST")
     with pipeline:
         kafka.produce(topic, ["1"])

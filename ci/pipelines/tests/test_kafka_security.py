@@ -15,7 +15,13 @@ from scripted import ScriptedBroker
 
 USER, PASSWORD = "loader", "correct-horse"
 SECURITY = "org.apache.kafka.common.security"
-LISTENERS = {"SSL": "SSL", "MUTUAL": "SSL", "MISNAMED": "SSL", "SASL_SSL": "SASL_SSL", "SASL_PLAINTEXT": "SASL_PLAINTEXT"}
+LISTENERS = {
+    "SSL": "SSL",
+    "MUTUAL": "SSL",
+    "MISNAMED": "SSL",
+    "SASL_SSL": "SASL_SSL",
+    "SASL_PLAINTEXT": "SASL_PLAINTEXT",
+}
 LOGINS = {
     "PLAIN": f'plain.PlainLoginModule required user_{USER}="{PASSWORD}"',
     "SCRAM-SHA-256": "scram.ScramLoginModule required",
@@ -23,12 +29,21 @@ LOGINS = {
     "OAUTHBEARER": "oauthbearer.OAuthBearerLoginModule required",
 }
 TLS = {"security.protocol": "SSL", "ssl.ca.location": "broker.pem"}
-PLAIN = {"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "PLAIN", "sasl.username": USER, "sasl.password": PASSWORD}
+PLAIN = {
+    "security.protocol": "SASL_PLAINTEXT",
+    "sasl.mechanism": "PLAIN",
+    "sasl.username": USER,
+    "sasl.password": PASSWORD,
+}
 
 
 def bearer(properties):
     prefixed = {f"sasl.oauthbearer.{key}": value for key, value in properties.items()}
-    return TLS | {"security.protocol": "SASL_SSL", "sasl.mechanism": "OAUTHBEARER"} | prefixed
+    return (
+        TLS
+        | {"security.protocol": "SASL_SSL", "sasl.mechanism": "OAUTHBEARER"}
+        | prefixed
+    )
 
 
 @pytest.fixture(scope="module")
@@ -41,7 +56,12 @@ def certificates(tmp_path_factory):
             f"pkcs12 -export -in {name}.pem -inkey {name}.key -passout pass:{PASSWORD} -out {name}.p12",
             f"pkey -in {name}.key -aes256 -passout pass:{PASSWORD} -out {name}.encrypted",
         ]:
-            subprocess.run(["openssl", *command.split()], cwd=folder, check=True, capture_output=True)
+            subprocess.run(
+                ["openssl", *command.split()],
+                cwd=folder,
+                check=True,
+                capture_output=True,
+            )
     return folder
 
 
@@ -71,14 +91,29 @@ def kafka(certificates, issuer, tmp_path_factory):
         "super.users": "User:ANONYMOUS",
     }
     for listener in ("listener.name.sasl_ssl", "listener.name.sasl_plaintext"):
-        settings |= {f"{listener}.{name.lower()}.sasl.jaas.config": f"{SECURITY}.{login};" for name, login in LOGINS.items()}
-        settings[f"{listener}.oauthbearer.sasl.server.callback.handler.class"] = f"{SECURITY}.oauthbearer.OAuthBearerValidatorCallbackHandler"
+        settings |= {
+            f"{listener}.{name.lower()}.sasl.jaas.config": f"{SECURITY}.{login};"
+            for name, login in LOGINS.items()
+        }
+        settings[f"{listener}.oauthbearer.sasl.server.callback.handler.class"] = (
+            f"{SECURITY}.oauthbearer.OAuthBearerValidatorCallbackHandler"
+        )
     options = [f"-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={issuer.url}"]
-    with running(tmp_path_factory.mktemp("secured"), 1, settings, LISTENERS, options) as cluster:
-        for mechanism in (admin.ScramMechanism.SCRAM_SHA_256, admin.ScramMechanism.SCRAM_SHA_512):
-            login = admin.UserScramCredentialUpsertion(USER, admin.ScramCredentialInfo(mechanism, 4096), PASSWORD.encode())
+    with running(
+        tmp_path_factory.mktemp("secured"), 1, settings, LISTENERS, options
+    ) as cluster:
+        for mechanism in (
+            admin.ScramMechanism.SCRAM_SHA_256,
+            admin.ScramMechanism.SCRAM_SHA_512,
+        ):
+            login = admin.UserScramCredentialUpsertion(
+                USER, admin.ScramCredentialInfo(mechanism, 4096), PASSWORD.encode()
+            )
             cluster.admin.alter_user_scram_credentials([login])[USER].result(30)
-        cluster.allowed = [f"{issuer.url}/token", *(f"kafka://{cluster.brokers[1].addresses[name]}" for name in LISTENERS)]
+        cluster.allowed = [
+            f"{issuer.url}/token",
+            *(f"kafka://{cluster.brokers[1].addresses[name]}" for name in LISTENERS),
+        ]
         yield cluster
 
 
@@ -87,13 +122,21 @@ def stoa(kafka, certificates, issuer, tmp_path_factory):
     with serving(tmp_path_factory.mktemp("security"), kafka.allowed) as server:
         shutil.copytree(certificates, server.files, dirs_exist_ok=True)
         yield server
-        shown = [server.sql(f"SELECT * FROM information_schema.{table}") for table in ("pipelines", "pipelines_errors")]
-        shown += [server.sql(f"SHOW CREATE PIPELINE {row[0]}") for row in server.sql("SHOW PIPELINES")]
+        shown = [
+            server.sql(f"SELECT * FROM information_schema.{table}")
+            for table in ("pipelines", "pipelines_errors")
+        ]
+        shown += [
+            server.sql(f"SHOW CREATE PIPELINE {row[0]}")
+            for row in server.sql("SHOW PIPELINES")
+        ]
     assert_no_secrets(issuer, f"{shown}{server.logs()}")
 
 
 def assert_no_secrets(issuer, text):
-    assert not [secret for secret in (PASSWORD, SECRET, *issuer.issued) if secret in text]
+    assert not [
+        secret for secret in (PASSWORD, SECRET, *issuer.issued) if secret in text
+    ]
 
 
 @pytest.fixture
@@ -109,8 +152,13 @@ def load(stoa, kafka, topic):
     """Creates and runs a pipeline. Stoa moves the secrets of CONFIG to CREDENTIALS."""
 
     def load(config, listener=None, stoa=stoa):
-        address = kafka.brokers[1].addresses[listener or config["security.protocol"].upper()]
-        return Pipeline(stoa, f"KAFKA '{address}/{topic}' CONFIG {literal(config)} BATCH_INTERVAL 50").run()
+        address = kafka.brokers[1].addresses[
+            listener or config["security.protocol"].upper()
+        ]
+        return Pipeline(
+            stoa,
+            f"KAFKA '{address}/{topic}' CONFIG {literal(config)} BATCH_INTERVAL 50",
+        ).run()
 
     return load
 
@@ -128,14 +176,35 @@ def refusal(load, issuer):
 
 @pytest.fixture
 def oidc(issuer):
-    return bearer({"method": "OIDC", "token.endpoint.url": f"{issuer.url}/token", "client.id": CLIENT, "client.secret": SECRET, "scope": SCOPE})
+    return bearer(
+        {
+            "method": "OIDC",
+            "token.endpoint.url": f"{issuer.url}/token",
+            "client.id": CLIENT,
+            "client.secret": SECRET,
+            "scope": SCOPE,
+        }
+    )
 
 
-@pytest.mark.parametrize(("mechanism", "protocol"), [("PLAIN", "SASL_SSL"), ("SCRAM-SHA-256", "SASL_PLAINTEXT"), ("SCRAM-SHA-512", "sasl_ssl")])
+@pytest.mark.parametrize(
+    ("mechanism", "protocol"),
+    [
+        ("PLAIN", "SASL_SSL"),
+        ("SCRAM-SHA-256", "SASL_PLAINTEXT"),
+        ("SCRAM-SHA-512", "sasl_ssl"),
+    ],
+)
 def test_passwords(load, refusal, mechanism, protocol):
-    config = PLAIN | ({} if protocol == "SASL_PLAINTEXT" else TLS) | {"security.protocol": protocol, "sasl.mechanism": mechanism}
+    config = (
+        PLAIN
+        | ({} if protocol == "SASL_PLAINTEXT" else TLS)
+        | {"security.protocol": protocol, "sasl.mechanism": mechanism}
+    )
     assert load(config).ids() == [1]
-    assert "authentication failed" in refusal(config | {"sasl.password": PASSWORD + "-wrong"})
+    assert "authentication failed" in refusal(
+        config | {"sasl.password": PASSWORD + "-wrong"}
+    )
 
 
 def test_the_certificate_of_the_broker_is_verified(load, refusal):
@@ -143,28 +212,55 @@ def test_the_certificate_of_the_broker_is_verified(load, refusal):
     other = TLS | {"ssl.ca.location": "client.pem"}
     for listener in ("SSL", "MISNAMED"):
         assert "certificate is not trusted" in refusal(other, listener)
-    assert load(other | {"ssl.endpoint.identification.algorithm": "none"}, "MISNAMED").ids() == [1]
+    assert load(
+        other | {"ssl.endpoint.identification.algorithm": "none"}, "MISNAMED"
+    ).ids() == [1]
 
 
 def test_client_certificates(load, refusal, certificates):
-    pems = {"ssl.ca.pem": "broker.pem", "ssl.certificate.pem": "client.pem", "ssl.key.pem": "client.key"}
+    pems = {
+        "ssl.ca.pem": "broker.pem",
+        "ssl.certificate.pem": "client.pem",
+        "ssl.key.pem": "client.key",
+    }
     for config in [
-        {"security.protocol": "SSL"} | {key: (certificates / name).read_text() for key, name in pems.items()},
-        TLS | {"ssl.certificate.location": "client.pem", "ssl.key.location": "client.encrypted", "ssl.key.password": PASSWORD},
-        TLS | {"ssl.keystore.location": "client.p12", "ssl.keystore.password": PASSWORD},
+        {"security.protocol": "SSL"}
+        | {key: (certificates / name).read_text() for key, name in pems.items()},
+        TLS
+        | {
+            "ssl.certificate.location": "client.pem",
+            "ssl.key.location": "client.encrypted",
+            "ssl.key.password": PASSWORD,
+        },
+        TLS
+        | {"ssl.keystore.location": "client.p12", "ssl.keystore.password": PASSWORD},
     ]:
         assert load(config, "MUTUAL").ids() == [1]
-    for config in [TLS, TLS | {"ssl.certificate.location": "broker.pem", "ssl.key.location": "broker.key"}]:
+    for config in [
+        TLS,
+        TLS
+        | {"ssl.certificate.location": "broker.pem", "ssl.key.location": "broker.key"},
+    ]:
         assert "TLS client authentication failed" in refusal(config, "MUTUAL")
 
 
 def test_oidc(load, refusal, issuer, oidc):
-    pipeline = load(oidc | bearer({"extensions": "logicalCluster=lkc-1,identityPoolId=pool-2"}))
+    pipeline = load(
+        oidc | bearer({"extensions": "logicalCluster=lkc-1,identityPoolId=pool-2"})
+    )
     assert (pipeline.ids(), issuer.requests) == ([1], ["/token"])
-    pipeline.sql(f"ALTER PIPELINE {pipeline.name} SET CREDENTIALS {literal({'sasl.oauthbearer.client.secret': SECRET})}")
-    assert issuer.url in str(pipeline.run().sql(f"SHOW CREATE PIPELINE {pipeline.name}"))
-    assert "invalid_client" in refusal(oidc | bearer({"client.secret": SECRET + "-wrong"}))
-    assert "--pipeline-sources" in refusal(oidc | bearer({"token.endpoint.url": f"{issuer.url}/unlisted"}))
+    pipeline.sql(
+        f"ALTER PIPELINE {pipeline.name} SET CREDENTIALS {literal({'sasl.oauthbearer.client.secret': SECRET})}"
+    )
+    assert issuer.url in str(
+        pipeline.run().sql(f"SHOW CREATE PIPELINE {pipeline.name}")
+    )
+    assert "invalid_client" in refusal(
+        oidc | bearer({"client.secret": SECRET + "-wrong"})
+    )
+    assert "--pipeline-sources" in refusal(
+        oidc | bearer({"token.endpoint.url": f"{issuer.url}/unlisted"})
+    )
     issuer.status = 307
     assert "redirects are not followed" in refusal(oidc)
     assert set(issuer.requests) == {"/token"}
@@ -174,7 +270,9 @@ def test_oidc(load, refusal, issuer, oidc):
     assert load(oidc).ids() == [1]
 
 
-def test_tokens_are_renewed_before_they_expire(start, shape, kafka, topic, load, issuer, oidc):
+def test_tokens_are_renewed_before_they_expire(
+    start, shape, kafka, topic, load, issuer, oidc
+):
     stoa, issuer.lifetime = start(shape, kafka.allowed), 8
     del oidc["ssl.ca.location"]
     with load(oidc | {"security.protocol": "SASL_PLAINTEXT"}, stoa=stoa) as pipeline:
@@ -227,13 +325,22 @@ def test_a_brief_refusal_by_an_acl(kafka, topic, load, operation):
 
 
 def test_secrets_that_a_broker_quotes_are_removed(start):
-    token = {"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "OAUTHBEARER", "sasl.oauthbearer.token.location": "token"}
+    token = {
+        "security.protocol": "SASL_PLAINTEXT",
+        "sasl.mechanism": "OAUTHBEARER",
+        "sasl.oauthbearer.token.location": "token",
+    }
     with ScriptedBroker() as broker:
         stoa = start(sources=broker.allowed)
         (stoa.files / "token").write_text(PASSWORD)
-        for config, quoted in [(PLAIN, rf"{USER} \*\*\*"), (token | {"sasl.oauthbearer.extensions": "a=b"}, r"Bearer \*\*\*.*=b")]:
+        for config, quoted in [
+            (PLAIN, rf"{USER} \*\*\*"),
+            (token | {"sasl.oauthbearer.extensions": "a=b"}, r"Bearer \*\*\*.*=b"),
+        ]:
             with pytest.raises(pymysql.Error, match=quoted):
-                Pipeline(stoa, f"KAFKA '{broker.address}/t' CONFIG {literal(config)}").run()
+                Pipeline(
+                    stoa, f"KAFKA '{broker.address}/t' CONFIG {literal(config)}"
+                ).run()
     assert PASSWORD not in stoa.logs()
 
 
@@ -243,16 +350,32 @@ def test_an_unlisted_broker_is_never_contacted(start):
         with pytest.raises(pymysql.Error, match="--pipeline-sources"):
             Pipeline(stoa, f"KAFKA '{broker.address},{unlisted.address}/t'")
         broker.advertised_port = unlisted.port
-        with pytest.raises(pymysql.Error, match=f"advertises broker {unlisted.address}.*--pipeline-sources"):
+        with pytest.raises(
+            pymysql.Error,
+            match=f"advertises broker {unlisted.address}.*--pipeline-sources",
+        ):
             Pipeline(stoa, f"KAFKA '{broker.address}/t'").run()
         assert unlisted.connections == 0
 
 
 def test_a_wildcard_covers_advertised_brokers(start, tmp_path):
     hosts = tmp_path / "hosts"
-    hosts.write_text(f"{HOST} localhost bootstrap.kafka.test b-7.eu.kafka.test notkafka.test\n")
-    mount = ["unshare", "--mount", "--propagation", "private", "sh", "-c", 'mount --bind "$0" /etc/hosts && exec "$@"', str(hosts)]
-    if subprocess.run(["env", *mount, "true"], capture_output=True, check=False).returncode:
+    hosts.write_text(
+        f"{HOST} localhost bootstrap.kafka.test b-7.eu.kafka.test notkafka.test\n"
+    )
+    mount = [
+        "unshare",
+        "--mount",
+        "--propagation",
+        "private",
+        "sh",
+        "-c",
+        'mount --bind "$0" /etc/hosts && exec "$@"',
+        str(hosts),
+    ]
+    if subprocess.run(
+        ["env", *mount, "true"], capture_output=True, check=False
+    ).returncode:
         pytest.skip("private host names need root and unshare(1)")
     with ScriptedBroker() as broker:
         stoa = start(sources=[f"kafka://*.kafka.test:{broker.port}"])
@@ -272,8 +395,14 @@ def test_refused_properties(refusal, oidc, tmp_path):
         ({"isolation.level": "read_uncommitted"}, "not supported"),
         ({"schema.registry.username": USER}, "requires FORMAT AVRO"),
         ({"group.id": "g"}, "SET OFFSETS"),
-        ({"security.protocol": "SSL", "ssl.ca.location": str(tmp_path / "ca.pem")}, "--files"),
-        ({"security.protocol": "SASL_SSL", "sasl.mechanism": "GSSAPI"}, "must be one of"),
+        (
+            {"security.protocol": "SSL", "ssl.ca.location": str(tmp_path / "ca.pem")},
+            "--files",
+        ),
+        (
+            {"security.protocol": "SASL_SSL", "sasl.mechanism": "GSSAPI"},
+            "must be one of",
+        ),
         ({"sasl.username": USER}, "requires 'security.protocol'"),
         ({"security.protocol": "none"}, "invalid value"),
         ({"operation.timeout.ms": "0"}, "must be between"),
@@ -287,6 +416,14 @@ def test_refused_properties(refusal, oidc, tmp_path):
         (bearer({"token.location": "client.key"}), "does not contain a bearer token"),
         (oidc | bearer({"token": SECRET}), "cannot be combined"),
         (oidc | bearer({"extensions": "auth=x"}), "name=value"),
-        (oidc | bearer({"token.endpoint.url": f"{oidc['sasl.oauthbearer.token.endpoint.url']}?{SECRET}"}), "query string"),
+        (
+            oidc
+            | bearer(
+                {
+                    "token.endpoint.url": f"{oidc['sasl.oauthbearer.token.endpoint.url']}?{SECRET}"
+                }
+            ),
+            "query string",
+        ),
     ]:
         assert reason in refusal(config, "SASL_SSL")
