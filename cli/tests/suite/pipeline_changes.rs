@@ -65,11 +65,14 @@ fn debezium_events_are_converted_by_their_schema() {
         {"field": "d", "type": "int32", "name": "io.debezium.time.Date"},
         {"field": "n", "type": "bytes", "name": "org.apache.kafka.connect.data.Decimal", "parameters": {"scale": "2"}}]}]}"#;
     let events = [
-        r#"{"op": "r", "after": {"id": 1}} {"op": "c", "after": {"id": 2}} {"op": "d", "before": {"id": 2, "d": 0}} null"#,
+        r#"{"op": "r", "after": {"id": 1}} {"op": "c", "after": {"id": 2}} {"op": "d", "before": {"id": 2, "d": 0}}"#,
+        "null",
         &format!(
             r#"{{"schema": {schema}, "payload": {{"op": "u", "before": {{"id": 1}}, "after": {{"id": 3, "d": -1, "n": "+w=="}}}}}}"#
         ),
-        r#"{"op": "c", "after": {"id": 4, "d": 20240101}} {"op": "c", "after": {"id": 5, "n": "1234"}} {"op": "t"} {"id": 6} "{" 7"#,
+        r#"{"op": "c", "after": {"id": 4, "d": 20240101}} {"op": "c", "after": {"id": 5, "n": "1234"}} {"op": "t"} {"id": 6}"#,
+        r#""{""#,
+        "7",
     ];
     place.file("in/a", &(events.join("\n") + "\n"));
     place.csv(&format!(
