@@ -112,7 +112,7 @@ def stoa(kafka, registry, tmp_path_factory):
 def messages(stoa, kafka, registry):
     registry.requests, registry.outage, registry.login = [], None, None
 
-    def create(values, options="", columns="id BIGINT", clauses=f"SCHEMA REGISTRY '{registry.url}'"):
+    def create(values, options="", columns="id BIGINT, s TEXT", clauses=f"SCHEMA REGISTRY '{registry.url}'"):
         topic = kafka.new_topic()
         kafka.produce(topic, values)
         return Pipeline(stoa, f"KAFKA '{kafka.address}/{topic}' {options}", columns, f"FORMAT AVRO {clauses}")
