@@ -224,9 +224,10 @@ fn folders_supply_the_fields_that_records_lack() {
 fn a_long_json_file_gets_defaults_and_folders() {
     let place = Place::new();
     place.file("in/region=eu/a.json", &("{\"id\":1}\n".repeat(120_000) + "{\"id\":2,\"n\":null}\n{\"id\":3,\"n\":4}\n"));
-    place.csv(&create("id INT, n INT DEFAULT 7, region TEXT", "FORMAT JSON"));
+    place.csv(&create("id INT, n INT DEFAULT 7, region TEXT, made DATETIME DEFAULT now()", "FORMAT JSON"));
     for load in [START, "COPY t FROM 'in/*/*'"] {
-        let rows = place.csv(&format!("TRUNCATE t; {load}; SELECT DISTINCT * FROM t ORDER BY id"));
+        let rows =
+            place.csv(&format!("TRUNCATE t; {load}; SELECT DISTINCT id, n, region FROM t WHERE made IS NOT NULL ORDER BY id"));
         assert_eq!(rows, "id,n,region\n1,7,eu\n2,,eu\n3,4,eu\n", "{load}");
     }
 }

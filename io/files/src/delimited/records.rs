@@ -264,6 +264,7 @@ impl<'a> Splitter<'a> {
     }
 
     /// As [`Splitter::read`], with other separators than those of the syntax.
+    #[doc(hidden)]
     pub fn read_separated(&mut self, separators: &Separators, out: &mut Records) -> Result<bool, Flaw> {
         self.scan::<true>(Some(separators), out)
     }

@@ -241,7 +241,9 @@ impl Layout {
         // Rows follow each other as lines do unless there are empty ones, or line breaks within quotes.
         let line = (last - first + 1 == rows as u64).then_some(first);
         let joined = |(at, column): (usize, &crate::Column)| {
-            let array = concat(&Vec::from_iter(tiles.iter().map(|tile| tile.columns[at].as_ref())))?;
+            let ty = tiles.iter().map(|tile| tile.columns[at].data_type()).find(|ty| !ty.is_null()).unwrap_or(&DataType::Null);
+            let parts = tiles.iter().map(|tile| crate::fitted(&tile.columns[at], ty)).collect::<Result<Vec<_>, _>>()?;
+            let array = concat(&Vec::from_iter(parts.iter().map(AsRef::as_ref)))?;
             Ok((Field::new(&column.name, array.data_type().clone(), true), array))
         };
         let columns: Result<(Vec<_>, Vec<_>), ArrowError> = self.table.columns.iter().enumerate().map(joined).collect();
@@ -284,9 +286,9 @@ impl Layout {
         let absent =
             BooleanArray::from(Vec::from_iter((0..records.rows()).map(|row| is_absent(records.fields[row * width + at]))));
         let defaults = column.missing(records.rows());
-        // A default that the caller computes has no values to mix in.
+        // A default that the caller computes has no values to mix in, so it applies only to whole batches.
         if *defaults.data_type() != column.ty {
-            return texts.array_of(column);
+            return if absent.false_count() == 0 { Ok(defaults) } else { texts.array_of(column) };
         }
         let values = texts.array_of(&crate::Column { nullable: true, ..column.clone() })?;
         let mixed = crate::fitted(&defaults, values.data_type()).and_then(|defaults| zip(&absent, &defaults, &values));

@@ -31,7 +31,7 @@ impl Trial {
     fn spacing_of(mut self, width: usize, count: usize) -> Spacing {
         let judged = |row: &Row| match (1..row.width).find(|at| matches!(self.field(row, *at), ([b' ', b'"', ..], Kind::Plain))) {
             Some(at) => Some(Row { width: at + 1, ..*row }),
-            None => self.has_width(row, width).then_some(*row),
+            None => (self.has_width(row, width) || (self.padded && row.width < width)).then_some(*row),
         };
         self.rows = self.rows.iter().filter_map(judged).take(count).collect();
         if self.syntax.delimiter == b'\t' || self.syntax.escape.is_some() { Spacing::Data } else { self.spacing() }
@@ -39,12 +39,12 @@ impl Trial {
 }
 
 impl Tally {
-    fn new(sample: &[u8], whole: bool, syntax: Syntax, width: usize) -> Tally {
-        let trial = Trial::tolerant(sample, whole, syntax.clone());
+    fn new(sample: &[u8], whole: bool, syntax: Syntax, width: usize, padded: bool) -> Tally {
+        let trial = Trial { padded, ..Trial::tolerant(sample, whole, syntax.clone()) };
         let fitting = trial.rows.iter().filter(|row| trial.has_width(row, width)).count();
         let others = trial.rows.len() - fitting;
         match if syntax.trim { Spacing::Layout } else { trial.spacing_of(width, usize::MAX) } {
-            Spacing::Layout if !syntax.trim => Tally::new(sample, whole, Syntax { trim: true, ..syntax }, width),
+            Spacing::Layout if !syntax.trim => Tally::new(sample, whole, Syntax { trim: true, ..syntax }, width, padded),
             spacing => Tally { syntax, spacing, fitting, others },
         }
     }
@@ -66,7 +66,7 @@ pub fn candidates(sample: &[u8], whole: bool, defaults: [&Syntax; 2], width: usi
             all.push(Syntax { delimiter, ..usual.clone() });
         }
     }
-    let tallies = Vec::from_iter(all.into_iter().map(|syntax| Tally::new(sample, whole, syntax, width)));
+    let tallies = Vec::from_iter(all.into_iter().map(|syntax| Tally::new(sample, whole, syntax, width, null_padding)));
     // The lines within quoted fields can outnumber the records, so the rows that do not fit count too.
     let [first, second] = [0, 1].map(|at| (tallies[at].fitting > 0 && tallies[at].others == 0, tallies[at].fitting));
     let mut best = (first != second).then_some(usize::from(second > first));

@@ -56,7 +56,7 @@ struct Line {
     /// Only blank lines precede it.
     is_first: bool,
     has_prefix: bool,
-    /// Its quoted fields continue on later lines.
+    /// Its fields continue on later lines.
     is_continued: bool,
     record: Records,
 }
@@ -189,15 +189,21 @@ impl Csv {
                     continue;
                 }
                 let (mut record, is_first) = (Records::default(), std::mem::take(&mut is_at_start));
-                if let Ok(Some(_)) = Reader::new(self, &rest[..end], true).record(Cursor::default(), &mut record) {
-                    let has_prefix = memmem::find(&rest[..length], &self.clauses.prefix).is_some();
-                    return Some(Line { number, offset, is_first, has_prefix, is_continued: false, record });
-                }
-                if let Ok(end) = Reader::new(self, rest, head.is_final).record(Cursor::default(), &mut record).transpose()?
-                    && self.width.accepts(record.fields())
+                let is_valid =
+                    matches!(Reader::new(self, &rest[..end], true).record(Cursor::default(), &mut record), Ok(Some(_)));
+                // Another line break than the terminator is data.
+                let is_cut = self.has_strict_lines && self.width.fields > 1 && !rest[..end].ends_with(self.clauses.terminator());
+                let mut whole = Records::default();
+                if (!is_valid || (is_cut && !is_blank(&rest[end..rest.len().min(end + 2)])))
+                    && let Ok(end) = Reader::new(self, rest, head.is_final).record(Cursor::default(), &mut whole).transpose()?
+                    && self.width.accepts(whole.fields())
                 {
                     record_end = offset + end.at;
-                    return Some(Line { number, offset, is_first: false, has_prefix: true, is_continued: true, record });
+                    return Some(Line { number, offset, is_first: false, has_prefix: true, is_continued: true, record: whole });
+                }
+                if is_valid {
+                    let has_prefix = memmem::find(&rest[..length], &self.clauses.prefix).is_some();
+                    return Some(Line { number, offset, is_first, has_prefix, is_continued: false, record });
                 }
             }
             None

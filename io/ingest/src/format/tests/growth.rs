@@ -64,6 +64,7 @@ const CSV: &[(Clauses, &str, &str)] = &[
     (&[("skip", "2")], "x\ns,id\n1,a\n2,b\n", "3:1|a 4:2|b"),
     (&[("null_padding", "true")], "1\n2,b\n3\n", "1:1| 2:2|b 3:3|"),
     (&[("delimiter", ","), ("terminator", "\r\n")], "1,a\nb\r\n2,c\rd\r\n", "1:1|a\nb 3:2|c\rd"),
+    (&[("delimiter", ","), ("terminator", "\r\n")], ",s\rb\r\n2,c\r\n", "1:|s\rb 2:2|c"),
     (&[("delimiter", "|"), ("terminator", "|\n")], "1|a|\n2||\n", "1:1|a 2:2|"),
     (&[("delimiter", ","), ("prefix", ">>")], "x>>1,a\r\nnoise\n>>2,b", "1:1|a 3:2|b"),
     (
