@@ -98,3 +98,11 @@ fn deletions_that_cannot_work_are_refused() {
         assert!(String::from_utf8_lossy(&output.stderr).contains(reason), "{output:?}");
     }
 }
+
+#[test]
+fn folders_supply_the_columns_that_events_lack() {
+    let place = Place::new();
+    place.file("in/region=eu/a", r#"{"op": "c", "after": {"id": 1}}"#);
+    place.csv("CREATE TABLE t (id INT PRIMARY KEY, region TEXT); CREATE PIPELINE p AS LOAD DATA FS 'in' INTO TABLE t FORMAT JSON ENVELOPE DEBEZIUM");
+    assert_eq!(load(&place), "id,region\n1,eu\n");
+}

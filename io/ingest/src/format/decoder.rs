@@ -215,7 +215,13 @@ impl Decoder {
     /// # Errors
     /// If the sink or the schema registry fails.
     pub fn read_messages(&self, messages: &Messages, sink: &mut dyn RecordSink) -> Result<()> {
-        let fields = &self.fields;
+        self.read_records(messages, None, sink)
+    }
+
+    /// The same for records that may have been extracted from a file, whose folders then supply values.
+    pub(crate) fn read_records(&self, messages: &Messages, file: Option<&str>, sink: &mut dyn RecordSink) -> Result<()> {
+        let of_file = file.map(|name| self.fields.for_file(name));
+        let fields = of_file.as_deref().unwrap_or(&self.fields);
         match &self.format {
             Format::Csv(csv) => text::read_messages(&**csv, fields, csv.options(&self.cancel).encoding, messages, sink),
             Format::Json(json) => text::read_messages(json, fields, None, messages, sink),

@@ -44,13 +44,19 @@ impl Envelope {
     }
 
     /// A sink for events. The records at the offsets `tombstones`, which ascend, are keys instead.
-    pub fn opener<'a>(&'a self, tombstones: &'a [i64], sink: &'a mut dyn RecordSink) -> impl RecordSink + 'a {
-        Opener { envelope: self, tombstones, sink, schemas: Default::default(), rows: Messages::default(), changes: vec![] }
+    pub fn opener<'a>(
+        &'a self,
+        file: Option<&'a str>,
+        tombstones: &'a [i64],
+        sink: &'a mut dyn RecordSink,
+    ) -> impl RecordSink + 'a {
+        Opener { envelope: self, file, tombstones, sink, schemas: Default::default(), rows: Messages::default(), changes: vec![] }
     }
 }
 
 struct Opener<'a> {
     envelope: &'a Envelope,
+    file: Option<&'a str>,
     tombstones: &'a [i64],
     sink: &'a mut dyn RecordSink,
     /// The last schema of an event and of a key, with their text.
@@ -89,7 +95,7 @@ impl Opener<'_> {
             return Ok(());
         }
         let (rows, changes) = (std::mem::take(&mut self.rows), std::mem::take(&mut self.changes));
-        self.envelope.rows.read_messages(&rows, &mut Marker { changes: &changes, locate, sink: self.sink })
+        self.envelope.rows.read_records(&rows, self.file, &mut Marker { changes: &changes, locate, sink: self.sink })
     }
 }
 

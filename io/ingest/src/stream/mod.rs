@@ -117,7 +117,9 @@ impl StreamDecoder {
         sink: &mut dyn RecordSink,
     ) -> Result<Option<Stop>> {
         match &self.envelope {
-            Some(envelope) => self.values.decoder.read_slice(input, slice, threads, &mut envelope.opener(&[], sink)),
+            Some(envelope) => {
+                self.values.decoder.read_slice(input, slice, threads, &mut envelope.opener(Some(&slice.file.name), &[], sink))
+            }
             None => self.values.decoder.read_slice(input, slice, threads, sink),
         }
     }
@@ -138,14 +140,14 @@ impl StreamDecoder {
         let mut keys =
             key_messages(messages.partition, attributes, |message| message.is_tombstone && self.spec.tombstones_delete);
         if keys.entries.is_empty() {
-            return self.values.read(messages, &mut envelope.opener(&[], sink));
+            return self.values.read(messages, &mut envelope.opener(None, &[], sink));
         }
         // The key of a tombstone takes the place of its value.
         let (tombstones, start) = (Vec::from_iter(keys.entries.iter().map(|(offset, _)| *offset)), keys.bytes.len());
         keys.bytes.extend_from_slice(&messages.bytes);
         keys.entries.extend(messages.entries.iter().map(|(offset, range)| (*offset, start + range.start..start + range.end)));
         keys.entries.sort_by_key(|(offset, _)| *offset);
-        self.values.read(&keys, &mut envelope.opener(&tombstones, sink))
+        self.values.read(&keys, &mut envelope.opener(None, &tombstones, sink))
     }
 }
 
