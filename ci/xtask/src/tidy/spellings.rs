@@ -53,7 +53,7 @@ const CODECS: [Codec; 7] = [
             "base/error/src/internal/",
             // These read the messages of other libraries.
             "query/sql/src/redact.rs",
-            "io/ingest/src/format/json/framing.rs",
+            "io/files/src/json/framing.rs",
             // This edits the row of an error from a partition.
             "query/engine/src/writes/target.rs",
         ],
