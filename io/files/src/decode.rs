@@ -104,6 +104,12 @@ impl ParquetFile {
         self.0.stored.iter().cloned().map(TypedColumn).collect()
     }
 
+    /// Sizes the buffers of [`ParquetFile::read`] for a limit, and returns about how much they will take.
+    #[doc(hidden)]
+    pub fn limit_buffers(&mut self, bytes: usize, threads: usize) -> usize {
+        self.0.limit_buffers(bytes, threads)
+    }
+
     /// Passes some of the columns to the sink, in row order.
     ///
     /// # Errors

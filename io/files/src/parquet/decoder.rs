@@ -89,7 +89,7 @@ impl Projected {
             Purpose::Operators => (OPERATOR_ROWS, self.with_codes(part.group)),
         };
         let (chunks, rows) =
-            (Chunks::new(file, part.group), (BATCH_BYTES / row.max(fixed).max(1)).min(part.rows as usize).clamp(1, most));
+            (Chunks::new(file, part.group), (file.batch_bytes / row.max(fixed).max(1)).min(part.rows as usize).clamp(1, most));
         parquet_to_arrow_field_levels(schema, ProjectionMask::leaves(schema, leaves.iter().copied()), Some(&fields))
             .and_then(|levels| ParquetRecordBatchReader::try_new_with_row_groups(&levels, &chunks, rows, part.selection.clone()))
             .map_err(|e| file.error(&e.to_string()))

@@ -53,6 +53,7 @@ pub(crate) struct File {
     bytes: Bytes,
     footer: Arc<Footer>,
     is_cached: bool,
+    batch_bytes: usize,
     /// That of the footer, with the page index once a scan has needed it.
     metadata: ArrowReaderMetadata,
     pub stored: Vec<Stored>,
@@ -128,7 +129,18 @@ impl File {
         let (footer, is_cached) =
             catch_panic(path, || Footer::read(path, &bytes).map_err(|e| Error::content(path, e.to_string())))?;
         let (path, metadata, stored) = (path.to_owned(), footer.metadata.clone(), footer.stored.clone());
-        Ok(File { path, bytes, footer, is_cached, metadata, stored, casts: None, filters: Filters::default(), part: None })
+        Ok(File {
+            path,
+            bytes,
+            footer,
+            is_cached,
+            batch_bytes: decoder::BATCH_BYTES,
+            metadata,
+            stored,
+            casts: None,
+            filters: Filters::default(),
+            part: None,
+        })
     }
 
     /// Names and types of the columns.
@@ -177,6 +189,15 @@ impl File {
         leaves.sort_unstable();
         leaves.dedup();
         leaves
+    }
+
+    /// Sizes the buffers of [`File::read`] for a limit, and returns about how much they will take.
+    pub fn limit_buffers(&mut self, bytes: usize, threads: usize) -> usize {
+        let cached = if let Bytes::Remote(blocks) = &self.bytes { blocks.limit(bytes as u64 / 2) as usize } else { 0 };
+        let batches = threads * (WAITING + 1) + 1;
+        self.batch_bytes = self.batch_bytes.min(bytes / 2 / batches);
+        let sizes = self.metadata.metadata().row_groups().iter().map(|group| group.total_byte_size().max(0) as usize);
+        cached + sizes.fold(0, usize::saturating_add).min(batches * self.batch_bytes)
     }
 
     /// Hands all rows to the sink; up to `threads` row groups are decoded at once.

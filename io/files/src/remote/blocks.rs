@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::io::{self, Read};
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -42,11 +42,18 @@ pub(crate) struct Blocks {
     file: Arc<dyn RemoteFile>,
     announced: Mutex<Announced>,
     cache: Mutex<VecDeque<Arc<Block>>>,
+    cached_bytes: AtomicU64,
 }
 
 impl Blocks {
     pub fn new(file: Arc<dyn RemoteFile>) -> Blocks {
-        Blocks { file, announced: Mutex::default(), cache: Mutex::default() }
+        Blocks { file, announced: Mutex::default(), cache: Mutex::default(), cached_bytes: CACHED_BYTES.into() }
+    }
+
+    /// Lowers the limit of the cache. Returns the most that it will hold.
+    pub fn limit(&self, bytes: u64) -> u64 {
+        self.cached_bytes.fetch_min(bytes.max(MIN_BLOCK), Ordering::Relaxed);
+        self.cached_bytes.load(Ordering::Relaxed).min(self.size())
     }
 
     pub fn size(&self) -> u64 {
@@ -56,6 +63,7 @@ impl Blocks {
     /// Announces the ranges that will be read next, at up to `streams` positions at once. The current blocks of all must fit the cache.
     pub fn announce(&self, ranges: impl Iterator<Item = Range<u64>>, streams: usize) {
         let block_bytes = (CACHED_BYTES / 2 / streams.max(1) as u64).clamp(MIN_BLOCK, MAX_BLOCK);
+        let block_bytes = block_bytes * self.cached_bytes.load(Ordering::Relaxed) / CACHED_BYTES;
         *self.announced.lock() = Announced { ranges: coalesce(ranges.collect(), block_bytes), block_bytes };
     }
 
@@ -132,7 +140,7 @@ impl Blocks {
         let announced = self.announced_from(from).filter(|range| range.contains(&from));
         let Range { start, end } = announced.unwrap_or(from..from.saturating_add(wanted.min(MAX_BLOCK)));
         let mut cached: u64 = cache.iter().map(|block| block.range.end - block.range.start).sum();
-        while (cached >= CACHED_BYTES || cache.len() >= CACHED_BLOCKS)
+        while (cached >= self.cached_bytes.load(Ordering::Relaxed) || cache.len() >= CACHED_BLOCKS)
             && let Some(oldest) = cache.pop_front()
         {
             cached -= oldest.range.end - oldest.range.start;

@@ -12,7 +12,7 @@ use super::{FileInput, NO_MATCHING_FIELD, row_json};
 use crate::{Error, Origin, RejectKind, Rejected, Result};
 
 pub(super) fn read(input: FileInput, name: &str, threads: usize, mapper: Mapper<'_>) -> Result<()> {
-    let file = ParquetFile::open(input, Path::new(name)).map_err(|error| Failure::from(error).0)?;
+    let mut file = ParquetFile::open(input, Path::new(name)).map_err(|error| Failure::from(error).0)?;
     let (mut columns, fields) = (file.columns(), mapper.fields);
     let roots: Vec<_> = fields.targets.iter().map(|target| root(&columns, target)).collect();
     // An error that every row would have is reported once.
@@ -30,6 +30,7 @@ pub(super) fn read(input: FileInput, name: &str, threads: usize, mapper: Mapper<
         columns =
             columns.into_iter().enumerate().filter(|(at, _)| roots.contains(&Some(*at))).map(|(_, column)| column).collect();
     }
+    let _buffers = fields.memory.reserve(file.limit_buffers(fields.memory.budget.limit() / 4, threads))?;
     file.read(&columns, threads, &mut Rows { name, columns: &columns, mapper }).map_err(|failure| failure.0)
 }
 
