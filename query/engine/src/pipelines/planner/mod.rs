@@ -118,7 +118,7 @@ impl Planner {
     pub fn poll(&mut self, pipeline: &Pipeline, source: &Source, state: &State, cancel: &CancelToken) -> Result<()> {
         match source {
             Source::Files(files) => self.files.poll(Context::new(pipeline, files, state, &Cancel(cancel.flag().clone())))?,
-            Source::Kafka(topic) => self.topic.update(topic.state(&|| cancel.check().is_err())?),
+            Source::Kafka(topic) => self.topic.poll(topic, state, &|| cancel.check().is_err())?,
         }
         self.last_poll = now();
         Ok(())
