@@ -93,6 +93,12 @@ struct Failure {
     tooManyRows @46;         # SELECT ... INTO found several rows
     columnCount @47;         # INTO has more or fewer variables than columns
     wrongLockName @48;       # the name of a lock is empty or too long
+    columnDenied @49;        # the user lacks a privilege on a column
+    accountLocked @50;       # the account cannot log in
+    userLimit @51;           # the user has the maximum number of connections
+    noRole @52;              # the role does not exist or is not granted
+    functionExists @53;      # a function of this name already exists
+    globalVariable @54;      # a system variable that only SET GLOBAL can change
   }
 }
 

@@ -70,6 +70,17 @@ struct Table {
   declarations @19 :Declarations; # `required` has the bit of value 64 if a unique key has a prefix
   pipeline @20 :Pipeline;    # the pipeline whose offsets the rows are; `required` then has the bit of value 128
   oneNan @21 :Bool;          # writers give all NaNs in unique keys the same bits
+  rowPolicies @22 :List(RowPolicy); # `required` has the bit of value 16384 if there are any
+}
+
+# A condition on the rows that some users may read and write.
+struct RowPolicy {
+  name @0 :Text;
+  condition @1 :Text;        # in SQL
+  zone @2 :Text;             # the time zone in which it was bound
+  restrictive @3 :Bool;      # it is combined with the other policies by AND instead of OR
+  grantees @4 :List(Text);   # users and roles
+  allExcept @5 :Bool;        # it applies to everyone but the grantees
 }
 
 # A continuous load into another table of the database.

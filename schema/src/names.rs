@@ -11,6 +11,9 @@ use std::borrow::Cow;
 const DATABASE_SEPARATOR: char = '\u{2}';
 const TAG_SEPARATOR: char = '\u{1}';
 const DROPPED_PREFIX: &str = "\u{1}#dropped:";
+const ACCOUNTS: &str = "\u{1}#accounts";
+const INGEST_KEYS: &str = "\u{1}#ingest";
+const FUNCTION_PREFIX: &str = "\u{1}#function:";
 const GLOBAL_KEY_PREFIX: &str = "\u{1}#key:";
 const PIPELINE_PREFIX: &str = "\u{1}#pipeline:";
 
@@ -87,8 +90,18 @@ impl<'a> TableName<'a> {
             | LocalName::Database
             | LocalName::Dropped(_)
             | LocalName::Pipeline(_)
-            | LocalName::GlobalKey(_) => false,
+            | LocalName::GlobalKey(_)
+            | LocalName::Function(_)
+            | LocalName::IngestKeys
+            | LocalName::Accounts => false,
         }
+    }
+
+    /// Whether it names an entry among the views that a release before format version 5 would take for a view.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn needs_version_5(self) -> bool {
+        matches!(self.local(), LocalName::Function(_) | LocalName::Accounts)
     }
 
     /// Whether it is in the namespace of pipelines, which statements on tables and views cannot use.
@@ -196,6 +209,12 @@ pub enum LocalName<'a> {
     Pipeline(&'a str),
     /// The table that enforces a global unique key on a cluster, by a tag that identifies the key.
     GlobalKey(&'a str),
+    /// A SQL function, which is stored among the views.
+    Function(&'a str),
+    /// The table of the idempotency keys of a database's loads.
+    IngestKeys,
+    /// The entry of a data directory's users and roles, which is stored among the views.
+    Accounts,
 }
 
 impl<'a> LocalName<'a> {
@@ -218,7 +237,12 @@ impl<'a> LocalName<'a> {
         if let Some(tag) = key.strip_prefix(GLOBAL_KEY_PREFIX) {
             return LocalName::GlobalKey(tag);
         }
+        if let Some(name) = key.strip_prefix(FUNCTION_PREFIX).filter(|name| !has_reserved_character(name)) {
+            return LocalName::Function(name);
+        }
         match key.split_once(TAG_SEPARATOR) {
+            Some(_) if key == INGEST_KEYS => LocalName::IngestKeys,
+            Some(_) if key == ACCOUNTS => LocalName::Accounts,
             Some(("", number)) => DroppedName::decode(key).map_or(LocalName::Displaced(number), LocalName::Dropped),
             Some((name, tag)) => LocalName::Temporary { name, tag },
             None if key.is_empty() => LocalName::Database,
@@ -238,6 +262,9 @@ impl<'a> LocalName<'a> {
             LocalName::Dropped(name) => name.encode(),
             LocalName::GlobalKey(tag) => format!("{GLOBAL_KEY_PREFIX}{tag}"),
             LocalName::Pipeline(name) => format!("{PIPELINE_PREFIX}{name}"),
+            LocalName::Function(name) => format!("{FUNCTION_PREFIX}{name}"),
+            LocalName::IngestKeys => INGEST_KEYS.to_owned(),
+            LocalName::Accounts => ACCOUNTS.to_owned(),
         }
     }
 }
@@ -258,6 +285,7 @@ pub fn shown(text: &str) -> Cow<'_, str> {
 #[must_use]
 pub fn without_tags(text: &str) -> String {
     let text = text.replace(PIPELINE_PREFIX, "pipeline ").replace(GLOBAL_KEY_PREFIX, "global key ");
+    let text = text.replace(FUNCTION_PREFIX, "function ").replace(INGEST_KEYS, "idempotency keys").replace(ACCOUNTS, "accounts");
     let mut parts = text.split(TAG_SEPARATOR);
     let first = parts.next().unwrap_or_default().to_owned();
     parts.fold(first, |text, part| text + part.trim_start_matches(|c: char| c.is_ascii_hexdigit()))

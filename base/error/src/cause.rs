@@ -148,4 +148,16 @@ causes! {
     ColumnCount,
     /// The name of a lock is empty or too long.
     WrongLockName,
+    /// The user lacks a privilege on a column.
+    ColumnDenied,
+    /// The account cannot log in.
+    AccountLocked,
+    /// The user has the maximum number of connections.
+    UserLimit,
+    /// The role does not exist or is not granted.
+    NoRole,
+    /// A function of this name already exists.
+    FunctionExists,
+    /// A system variable that only SET GLOBAL can change.
+    GlobalVariable,
 }

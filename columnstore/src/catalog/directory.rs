@@ -79,9 +79,7 @@ impl Files {
             Change::CreateTable { def, .. } | Change::AlterTable { def, .. } if def.needs_version_5() => {
                 self.upgrade_to(FORMAT_VERSION, fsync)
             }
-            Change::CreateView { sql, .. } if stoa_types::Collation::is_version_2_in(sql) => {
-                self.upgrade_to(FORMAT_VERSION, fsync)
-            }
+            Change::CreateView { name, sql } if super::view_needs_version_5(name, sql) => self.upgrade_to(FORMAT_VERSION, fsync),
             Change::CreateTable { def, .. } | Change::AlterTable { def, .. } if def.uses_native_types() => {
                 self.upgrade_to(NATIVE_VERSION, fsync)
             }
@@ -178,7 +176,7 @@ pub(crate) fn take_lock(root: &Path) -> Result<File> {
 /// # Errors
 /// [`Error::Io`].
 pub fn lock_file(path: &Path) -> Result<Option<File>> {
-    let file = File::options().read(true).write(true).create(true).truncate(false).open(path).map_err(io_error(path))?;
+    let file = crate::disk::private::private_file().read(true).create(true).truncate(false).open(path).map_err(io_error(path))?;
     match file.try_lock() {
         Ok(()) => Ok(Some(file)),
         Err(TryLockError::WouldBlock) => Ok(None),

@@ -82,7 +82,7 @@ impl Catalog {
         root.set_term(self.term);
         root.set_checksum(self.checksum);
         let version = *self.files.version.lock();
-        let has_new_views = self.views.values().any(|(_, sql)| stoa_types::Collation::is_version_2_in(sql));
+        let has_new_views = self.views.values().any(|(name, sql)| super::view_needs_version_5(name, sql));
         let mut tables = root.reborrow().init_tables(self.tables.len() as u32);
         for (i, table) in self.tables.values().enumerate() {
             write_table(table, tables.reborrow().get(i as u32), run_bytes)?;

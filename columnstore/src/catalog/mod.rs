@@ -120,6 +120,11 @@ impl Files {
     }
 }
 
+/// Whether an older release would misread an entry among the views.
+fn view_needs_version_5(name: &str, sql: &str) -> bool {
+    stoa_schema::names::TableName::decode(name).needs_version_5() || stoa_types::Collation::is_version_2_in(sql)
+}
+
 /// A state of the data directory, immutable once it is published. Keys are names in lower case.
 #[derive(Clone)]
 pub(crate) struct Catalog {

@@ -10,12 +10,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use arrow::array::ArrayRef;
-use stoa_schema::names::TableName;
+use stoa_schema::names::{LocalName, TableName};
 
 use super::Database;
 use super::insert::RecordBudget;
 use crate::catalog::{Catalog, Files};
 use crate::definition::TableDef;
+use crate::definition::kind::TableKind;
 use crate::disk::{Disk, LocalDisk};
 use crate::error::{corrupt, io_error};
 use crate::log::{Change, SegmentEntry};
@@ -251,15 +252,17 @@ fn decode(manifest: &[u8], files: &Arc<Files>) -> Result<Catalog> {
     decoded.map(|(catalog, _)| catalog).map_err(|what| corrupt(Path::new("manifest"), &what))
 }
 
-fn without_dropped(catalog: &Catalog) -> Catalog {
+/// The state without the recycle bin and the accounts.
+fn backed_up(catalog: &Catalog) -> Catalog {
     let mut catalog = catalog.clone();
     catalog.tables.retain(|table| !table.def.is_dropped());
-    Arc::make_mut(&mut catalog.views).retain(|name, _| !TableName::decode(name).is_dropped());
+    let is_kept = |name: TableName<'_>| !name.is_dropped() && name.local() != LocalName::Accounts;
+    Arc::make_mut(&mut catalog.views).retain(|name, _| is_kept(TableName::decode(name)));
     catalog
 }
 
 fn is_empty(catalog: &Catalog) -> bool {
-    let live = without_dropped(catalog);
+    let live = backed_up(catalog);
     live.tables.is_empty() && live.views.is_empty()
 }
 
@@ -270,7 +273,7 @@ impl Database {
     /// [`Error::Io`] if it cannot be synced.
     pub fn backup_source(&self) -> Result<BackupSource> {
         self.sync()?;
-        Ok(BackupSource { catalog: Arc::new(without_dropped(&self.catalog())) })
+        Ok(BackupSource { catalog: Arc::new(backed_up(&self.catalog())) })
     }
 
     /// Restores the tables and views of a backup, all or none; returns the number of tables.
@@ -283,7 +286,7 @@ impl Database {
             let way_out = "restore into an empty data directory";
             return Err(Error::Invalid(format!("{} already has tables or views: {way_out}", self.root().display())));
         }
-        let mut catalog = decode(manifest, self.files())?;
+        let mut catalog = backed_up(&decode(manifest, self.files())?);
         // IDs are part of the file names in a backup, so they change only if tables in the recycle bin may have them.
         let renumbers = !self.catalog().tables.is_empty();
         let reserve = |next: &AtomicU64, count: u64| {
@@ -302,7 +305,11 @@ impl Database {
             true => Ok((changes, ())),
             false => Err(Error::Conflict("a table was created".into())),
         })?;
-        Ok(catalog.tables.values().filter(|table| table.def.pipeline().is_none()).count())
+        Ok(catalog
+            .tables
+            .values()
+            .filter(|table| !matches!(table.def.kind(), TableKind::Pipeline | TableKind::IngestKeys))
+            .count())
     }
 
     /// Fetches the segments of a table; `offsets` are added to its ID and to theirs.

@@ -148,7 +148,7 @@ impl Database {
     /// [`Error::Invalid`] if the folder holds something else.
     pub fn open(root: impl AsRef<Path>, options: Options) -> Result<Arc<Database>> {
         let root = root.as_ref();
-        std::fs::create_dir_all(root).map_err(io_error(root))?;
+        crate::disk::private::create_private_folder(root).map_err(io_error(root))?;
         directory::check_before_lock(&LocalDisk, root)?;
         let lock = directory::take_lock(root)?;
         open_files(Files::local(root.to_path_buf()), options, Box::new(lock))

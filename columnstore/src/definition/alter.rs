@@ -20,6 +20,7 @@ use super::indexes::{IndexDef, Revision};
 use super::kind::TableKind;
 use super::materialized::MaterializedView;
 use super::pipeline::PipelineDef;
+use super::row_policies::RowPolicy;
 use super::schema_change::TableState;
 use super::ttl::Ttl;
 use super::{ColumnDef, TableDef};
@@ -89,6 +90,7 @@ pub struct Layout {
     pub(crate) revision: Revision,
     pub(crate) ttl: Option<Box<Ttl>>,
     pub(crate) pipeline: Option<Box<PipelineDef>>,
+    pub(crate) row_policies: Box<[RowPolicy]>,
     pub(crate) collation: Option<stoa_types::Collation>,
     /// See [`TableDef::key_json_by_value`].
     pub(crate) json_by_value: bool,

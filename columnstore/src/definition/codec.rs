@@ -11,6 +11,7 @@ use super::indexes::{IndexDef, Revision};
 use super::kind::TableKind;
 use super::materialized::MaterializedView;
 use super::pipeline::PipelineDef;
+use super::row_policies::RowPolicy;
 use super::schema_change::TableState;
 use super::ttl::Ttl;
 use super::{BitmapIndex, ColumnDef, TableDef, UniqueKey, declarations};
@@ -33,6 +34,23 @@ const REQUIRES_JSON_KEYS: u64 = 2048;
 const REQUIRES_WIDENING: u64 = 4096;
 /// The bit for [`TableKind::GlobalKey`].
 const REQUIRES_KEY_TABLE: u64 = 8192;
+/// The bit for row policies.
+const REQUIRES_ROW_POLICIES: u64 = 16384;
+/// The bit for [`TableKind::IngestKeys`].
+const REQUIRES_INGEST_KEYS: u64 = 32768;
+/// The bits that this release knows.
+const KNOWN: u64 = REQUIRES_TTL
+    | REQUIRES_INDEXES
+    | REQUIRES_NATIVE
+    | REQUIRES_PREFIXES
+    | REQUIRES_PIPELINE
+    | REQUIRES_VIEWS
+    | REQUIRES_VERSION_5
+    | REQUIRES_JSON_KEYS
+    | REQUIRES_WIDENING
+    | REQUIRES_KEY_TABLE
+    | REQUIRES_ROW_POLICIES
+    | REQUIRES_INGEST_KEYS;
 /// The bit for the types and encodings of format version 4.
 pub(crate) const REQUIRES_NATIVE: u64 = 4;
 
@@ -81,8 +99,9 @@ pub(crate) fn write_definition(def: &TableDef, mut to: table::Builder<'_>) {
     let native = if def.uses_native_types() { REQUIRES_NATIVE } else { 0 };
     let widening = if def.layout.widened { REQUIRES_WIDENING } else { 0 };
     let json_keys = if def.layout.json_by_value { REQUIRES_JSON_KEYS } else { 0 };
-    let key_table = if def.kind() == TableKind::GlobalKey { REQUIRES_KEY_TABLE } else { 0 };
-    to.set_required(native | widening | key_table | json_keys | if def.needs_version_5() { REQUIRES_VERSION_5 } else { 0 });
+    let kind = KIND_BITS.iter().find(|(kind, _)| *kind == def.kind()).map_or(0, |(_, bit)| *bit);
+    to.set_required(native | widening | kind | json_keys | if def.needs_version_5() { REQUIRES_VERSION_5 } else { 0 });
+    write_row_policies(def.row_policies(), to.reborrow());
     to.set_reference(def.reference);
     to.set_one_nan(def.layout.nans_by_value);
     to.set_next_column(def.layout.next);
@@ -146,6 +165,19 @@ pub(crate) fn write_definition(def: &TableDef, mut to: table::Builder<'_>) {
     (0..).zip(&def.unique_keys).for_each(|(i, key)| write_key(&key.name, &key.columns, keys.reborrow().get(i)));
 }
 
+/// The kinds that a bit of `Table.required` marks.
+const KIND_BITS: [(TableKind, u64); 2] =
+    [(TableKind::GlobalKey, REQUIRES_KEY_TABLE), (TableKind::IngestKeys, REQUIRES_INGEST_KEYS)];
+
+fn write_row_policies(policies: &[RowPolicy], mut to: table::Builder<'_>) {
+    if !policies.is_empty() {
+        let required = to.reborrow().get_required();
+        to.set_required(required | REQUIRES_ROW_POLICIES);
+        let mut list = to.init_row_policies(policies.len() as u32);
+        (0..).zip(policies).for_each(|(i, policy)| policy.write(list.reborrow().get(i)));
+    }
+}
+
 fn write_key(name: &str, ordinals: &[u32], mut to: unique_key::Builder<'_>) {
     to.set_name(name);
     let mut columns = to.init_columns(ordinals.len() as u32);
@@ -189,7 +221,7 @@ fn read_indexes(from: table::Reader<'_>, layout: &mut Layout) -> capnp::Result<(
 /// What is stored in place of the declared type of the first column.
 fn kind_marker(kind: TableKind) -> Option<&'static str> {
     match kind {
-        TableKind::Table | TableKind::Pipeline | TableKind::GlobalKey => None,
+        TableKind::Table | TableKind::Pipeline | TableKind::GlobalKey | TableKind::IngestKeys => None,
         TableKind::Sequence { owned: false } => Some("SEQUENCE"),
         TableKind::Sequence { owned: true } => Some("IDENTITY"),
     }
@@ -246,8 +278,7 @@ fn read_index(from: column::Reader<'_>) -> capnp::Result<BitmapIndex> {
 
 /// The outer error is the message's, the inner one the content's.
 pub(crate) fn read_definition(from: table::Reader<'_>, partitions: u32) -> capnp::Result<std::result::Result<TableDef, String>> {
-    let known = REQUIRES_TTL | REQUIRES_PREFIXES | REQUIRES_INDEXES | REQUIRES_NATIVE | REQUIRES_PIPELINE | REQUIRES_VIEWS;
-    if from.get_required() & !(known | REQUIRES_KEY_TABLE | REQUIRES_WIDENING | REQUIRES_VERSION_5 | REQUIRES_JSON_KEYS) != 0 {
+    if from.get_required() & !KNOWN != 0 {
         return Ok(Err(format!("table '{}' needs a later version of Stoa", from.get_name()?.to_string()?)));
     }
     let mut columns = Vec::new();
@@ -286,8 +317,9 @@ pub(crate) fn read_definition(from: table::Reader<'_>, partitions: u32) -> capnp
             layout.columns.push(StoredColumn { number: column.get_number(), initial, computed });
         }
     }
-    let is_key_table = from.get_required() & REQUIRES_KEY_TABLE != 0;
-    layout.kind = if is_key_table { TableKind::GlobalKey } else { columns.first_mut().map(take_kind).unwrap_or_default() };
+    let marked = KIND_BITS.iter().find(|(_, bit)| from.get_required() & bit != 0).map(|(kind, _)| *kind);
+    layout.kind = marked.or_else(|| columns.first_mut().map(take_kind)).unwrap_or_default();
+    layout.row_policies = from.get_row_policies()?.iter().map(RowPolicy::read).collect::<capnp::Result<_>>()?;
     let def = TableDef {
         name: from.get_name()?.to_string()?,
         columns,

@@ -19,6 +19,8 @@ pub enum TableKind {
     Pipeline,
     /// The entries of a global unique key of another table, on a cluster.
     GlobalKey,
+    /// The idempotency keys of the loads into the tables of a database.
+    IngestKeys,
 }
 
 impl TableDef {

@@ -15,6 +15,7 @@ pub(crate) mod indexes;
 pub(crate) mod kind;
 pub(crate) mod materialized;
 pub(crate) mod pipeline;
+pub(crate) mod row_policies;
 pub(crate) mod schema_change;
 pub(crate) mod ttl;
 mod types;

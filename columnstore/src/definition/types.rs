@@ -142,7 +142,8 @@ impl TableDef {
         self.layout.json_by_value
             || self.layout.widened
             || super::global_keys::has_global_keys(self)
-            || self.kind() == super::kind::TableKind::GlobalKey
+            || matches!(self.kind(), super::kind::TableKind::GlobalKey | super::kind::TableKind::IngestKeys)
+            || !self.row_policies().is_empty()
             || self.collation().is_some_and(|collation| collation.version() == 2)
             || declared.chain(computed).chain(checks).any(stoa_types::Collation::is_version_2_in)
     }

@@ -20,7 +20,7 @@ pub(super) struct LocalFile {
 
 impl LocalFile {
     pub fn create(path: &Path) -> io::Result<LocalFile> {
-        Ok(LocalFile { file: File::options().write(true).create_new(true).open(path)?, unsynced: AtomicU64::new(0) })
+        Ok(LocalFile { file: super::private::private_file().create_new(true).open(path)?, unsynced: AtomicU64::new(0) })
     }
 
     pub fn open(path: &Path) -> io::Result<LocalFile> {

@@ -7,6 +7,7 @@ pub(crate) mod atomic_bits;
 mod local_file;
 pub(crate) mod mapped;
 pub(crate) mod paged;
+pub(crate) mod private;
 pub(crate) mod rationed;
 pub(crate) mod reserve;
 pub(crate) mod waiting;
@@ -236,7 +237,7 @@ impl Disk for LocalDisk {
 
     fn link(&self, from: &Path, to: &Path) -> io::Result<()> {
         fs::hard_link(from, to).or_else(|_| {
-            let (mut source, mut copy) = (File::open(from)?, File::create_new(to)?);
+            let (mut source, mut copy) = (File::open(from)?, private::private_file().create_new(true).open(to)?);
             io::copy(&mut source, &mut copy)?;
             copy.sync_data()
         })
@@ -251,7 +252,7 @@ impl Disk for LocalDisk {
     }
 
     fn create_folder(&self, path: &Path) -> io::Result<()> {
-        fs::create_dir_all(path)
+        private::create_private_folders(path)
     }
 
     fn list(&self, path: &Path) -> io::Result<Vec<(String, bool)>> {

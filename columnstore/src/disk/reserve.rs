@@ -178,6 +178,6 @@ impl Reserve {
     }
 
     fn open_ballast(&self) -> io::Result<File> {
-        File::options().write(true).create(true).truncate(false).open(self.folder.join(BALLAST))
+        super::private::private_file().create(true).truncate(false).open(self.folder.join(BALLAST))
     }
 }

@@ -43,7 +43,8 @@ impl ClusterAdmin {
         self.order(&addresses)?;
         self.wait_for_replicas(&stored.to_lowercase());
         let kinds = planned.tables.values().map(|definition| definition.table().kind());
-        let tables = kinds.filter(|kind| !matches!(kind, TableKind::Pipeline | TableKind::GlobalKey)).count();
+        let tables =
+            kinds.filter(|kind| !matches!(kind, TableKind::Pipeline | TableKind::GlobalKey | TableKind::IngestKeys)).count();
         let (partitions, redundancy) = (planned.partitions.len(), planned.redundancy);
         let (tables, partitions) = (count(tables, "table"), count(partitions, "partition"));
         Ok(format!("backup {backup}: {tables} restored to database {name}: {partitions}, redundancy {redundancy}"))

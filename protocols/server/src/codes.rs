@@ -25,7 +25,10 @@ pub fn error_of(failure: &Failure) -> MySqlError {
 
 fn of_cause(cause: Cause) -> Option<ErrorCode> {
     Some(match cause {
-        Cause::Other | Cause::Defect => return None,
+        Cause::Other | Cause::Defect | Cause::NoRole | Cause::FunctionExists | Cause::GlobalVariable => return None,
+        Cause::ColumnDenied => ErrorCode::TableAccessDenied,
+        Cause::AccountLocked => ErrorCode::AccessDenied,
+        Cause::UserLimit => ErrorCode::TooManyConnections,
         Cause::Syntax => ErrorCode::Syntax,
         Cause::NotSupported => ErrorCode::NotSupported,
         Cause::NoTable => ErrorCode::NoSuchTable,

@@ -272,6 +272,12 @@ pub trait ClusterStore {
         self.session().user.unwrap_or_else(|| ROOT.to_owned())
     }
 
+    /// Whether this is the name of the session's user or of one of its active roles.
+    #[doc(hidden)]
+    fn acts_as(&self, grantee: &str) -> bool {
+        self.user_name().to_lowercase() == grantee.to_lowercase()
+    }
+
     /// Whether lists for the session's user name a table or view.
     fn lists(&self, name: &str) -> bool;
 

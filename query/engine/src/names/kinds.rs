@@ -28,6 +28,7 @@ impl Operation {
             TableKind::Sequence { .. } => Err(self.refused(&def.name, "sequence", Cause::Other)),
             TableKind::Pipeline => Err(self.refused(&def.name, "pipeline", Cause::Other)),
             TableKind::GlobalKey => Err(self.refused(&def.name, "key", Cause::Other)),
+            TableKind::IngestKeys => Err(self.refused(&def.name, "system table", Cause::Other)),
         }
     }
 
@@ -71,7 +72,7 @@ pub fn check_modifiable(def: &TableDef) -> Result<()> {
 pub(crate) fn is_listed(store: &dyn Store, name: &str) -> bool {
     let is_relation = store.table(name).is_none_or(|def| match def.kind() {
         TableKind::Table => true,
-        TableKind::Sequence { .. } | TableKind::Pipeline | TableKind::GlobalKey => false,
+        TableKind::Sequence { .. } | TableKind::Pipeline | TableKind::GlobalKey | TableKind::IngestKeys => false,
     });
     let decoded = TableName::decode(name);
     let is_hidden = decoded.is_temporary() || decoded.is_dropped() || decoded.is_pipeline();
