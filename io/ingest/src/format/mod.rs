@@ -18,6 +18,7 @@ mod tests;
 mod text;
 
 pub use self::decoder::Decoder;
+pub(crate) use self::json::is_json;
 use self::mapping::row_json;
 pub use self::sink::{Locate, Misfit, RecordSink};
 

@@ -11,7 +11,7 @@ use stoa_plan::pipeline::RecordFormat;
 use super::event::{Change, Field, Mapping, Object};
 use super::typed_json::Schema;
 use super::{MessageDecoder, Setting, batch, offset_of};
-use crate::format::{Decoder, Locate, Messages, Misfit, RecordSink};
+use crate::format::{Decoder, Locate, Messages, Misfit, RecordSink, is_json};
 use crate::internal::Task;
 use crate::{FormatSpec, RejectKind, Rejected, Result};
 
@@ -70,7 +70,7 @@ struct Opener<'a> {
 impl Opener<'_> {
     fn open(&mut self, text: &str, is_key: bool) -> std::result::Result<[Option<Change>; 2], String> {
         // The decoder passes on the content of a record that is a string.
-        if !stoa_json::is_valid(text) {
+        if !is_json(text) {
             return Err("the record is not a JSON object".to_owned());
         }
         let record = Object::new(Value::of(text), &self.envelope.bare);

@@ -74,6 +74,10 @@ impl Schema {
             (Schema::Bytes | Schema::Unknown, Kind::String) if *target == Arrow::Binary || matches!(self, Schema::Bytes) => {
                 quote(&bytes_text(&bytes(value).ok_or_else(|| invalid("base64"))?), out);
             }
+            // An `IsoDate` ends with the offset of UTC.
+            (_, Kind::String) if *target == Arrow::Date32 && value.text().len() == r#""2000-01-01Z""#.len() => {
+                out.push_str(&value.text().replace("Z\"", "\""));
+            }
             (_, Kind::Number) if target.is_temporal() => return Err(ambiguous("has no known unit")),
             (Schema::Unknown, Kind::String)
                 if target.is_numeric() && value.text() != "\"Infinity\"" && bytes(value).is_some() =>

@@ -93,8 +93,13 @@ impl Writer<'_> {
             (Kind::Int | Kind::Long, _) => (Some(long(input)?.to_string()), false),
             (Kind::Float(size), _) => {
                 let bits = take(input, *size)?.iter().rfold(0_u64, |bits, byte| (bits << 8) | u64::from(*byte));
-                let number = if *size == 4 { f64::from(f32::from_bits(bits as u32)) } else { f64::from_bits(bits) };
-                (Some(format!("{number:?}")), !number.is_finite())
+                // Widening would add digits that the JSON converter does not write.
+                let (single, double) = (f32::from_bits(bits as u32), f64::from_bits(bits));
+                if *size == 4 {
+                    (Some(format!("{single:?}")), !single.is_finite())
+                } else {
+                    (Some(format!("{double:?}")), !double.is_finite())
+                }
             }
             (Kind::FixedUuid, _) => (Some(uuid(input)?), true),
             (Kind::Enum(symbols), _) => (usize::try_from(long(input)?).ok().and_then(|at| symbols.get(at).cloned()), true),

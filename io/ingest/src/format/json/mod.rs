@@ -7,8 +7,10 @@ use std::collections::HashMap;
 
 use arrow::datatypes::DataType as Arrow;
 use memchr::memchr;
+use serde::de::IgnoredAny;
 use stoa_files::decode::{Encoding, Field, Kind, Records, UTF_8, compact};
 use stoa_files::internal::{Arrays, Document, Framing, JsonCursor, Scope, indent};
+use stoa_json::internal::is_too_deep;
 use stoa_json::{Kind as JsonKind, Value};
 
 use self::layout::Layout;
@@ -218,7 +220,12 @@ fn push_cell(target: &Target, value: Value<'_>, has_escapes: bool, implicit: boo
 
 /// Whether the content of a JSON string is JSON.
 fn holds_document(string: &str) -> bool {
-    serde_json::from_str::<String>(string).is_ok_and(|content| stoa_json::is_valid(&content))
+    serde_json::from_str::<String>(string).is_ok_and(|content| is_json(&content) && !is_too_deep(&content))
+}
+
+/// Whether a text is JSON. The fast check declines `\u` escapes and deep nesting.
+pub(crate) fn is_json(text: &str) -> bool {
+    stoa_json::is_valid(text) || serde_json::from_str::<IgnoredAny>(text).is_ok()
 }
 
 fn state_of(scope: Scope) -> (State, Document) {
