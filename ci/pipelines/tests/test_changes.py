@@ -155,6 +155,21 @@ def test_a_tombstone_has_only_its_key(topic):
     assert (pipeline.run().ids(), pipeline.view("pipelines", "tombstones, rows_filtered, rows_ignored")) == ([1], [(2, 1, 0)])
 
 
+def test_a_tombstone_has_no_envelope(topic):
+    clauses, columns = "FORMAT JSON ENVELOPE DEBEZIUM (id, @op <- __op {}) WHERE @op <> 'r'", "id INT PRIMARY KEY"
+    with pytest.raises(pymysql.Error, match="'@op', which a tombstone lacks"):
+        topic([], columns, clauses.format(""))
+    events = [(None, json.dumps({"op": op, "after": {"id": key}})) for key, op in enumerate("rcc")]
+    assert topic([*events, ('{"id": 1}', None)], columns, clauses.format("DEFAULT 'd'")).run().ids() == [2]
+
+
+def test_a_key_keeps_its_column_when_one_is_added(topic):
+    pipeline = topic([("1", "9\t5")], "id INT PRIMARY KEY, n INT", "REPLACE KAFKA KEY (ID) ON TOMBSTONE DELETE")
+    pipeline.sql(f"ALTER TABLE {pipeline.name} ADD COLUMN added INT")
+    assert pipeline.run().rows() == [(1, 5, None)]
+    assert "(@, `n`)" in pipeline.sql(f"SHOW CREATE PIPELINE {pipeline.name}")[0][1]
+
+
 def test_deleting_needs_the_privilege(start):
     stoa = start("cluster")
     pipeline = add_file(Pipeline(stoa, None, COLUMNS), [(0, "k", None)])

@@ -106,3 +106,43 @@ fn folders_supply_the_columns_that_events_lack() {
     place.csv("CREATE TABLE t (id INT PRIMARY KEY, region TEXT); CREATE PIPELINE p AS LOAD DATA FS 'in' INTO TABLE t FORMAT JSON ENVELOPE DEBEZIUM");
     assert_eq!(load(&place), "id,region\n1,eu\n");
 }
+
+#[test]
+fn events_may_have_escapes_and_deep_values() {
+    let (place, deep) = (Place::new(), "[".repeat(70) + &"]".repeat(70));
+    let row = format!(r#""id": 1, "s": "\u00e9\u0001", "j": "{{\"a\": \"\\u00e9\"}}", "unused": {deep}"#);
+    place.file("in/a", &format!("{{\"op\": \"c\", \"after\": {{{row}}}}}\n"));
+    place.csv(&format!("CREATE TABLE t (id INT PRIMARY KEY, s TEXT, j JSON); {CREATE} FORMAT JSON ENVELOPE DEBEZIUM"));
+    load(&place);
+    assert_eq!(place.csv("SELECT hex(s) AS s, j ->> '$.a' AS a FROM t"), "s,a\nC3A901,é\n");
+}
+
+#[test]
+fn avro_and_json_events_give_the_same_rows() {
+    let schema = r#"AVRO SCHEMA '{"type": "record", "name": "e", "fields": [{"name": "op", "type": "string"},
+        {"name": "after", "type": {"type": "record", "name": "r", "fields": [{"name": "id", "type": "int"},
+        {"name": "f", "type": "float"}, {"name": "s", "type": "string"}, {"name": "d", "type": "string"}]}}]}'"#;
+    let avro = [&b"\x02c\x02"[..], &0.1_f32.to_le_bytes(), b"\x02\x01\x162024-01-02Z"].concat();
+    let json = br#"{"op": "c", "after": {"id": 1, "f": 0.1, "s": "\u0001", "d": "2024-01-02Z"}}"#;
+    for (format, event) in [(schema, &avro[..]), ("JSON", &json[..])] {
+        let place = Place::new();
+        place.file("in/a", "");
+        std::fs::write(place.folder.path().join("in/a"), event).unwrap();
+        place.csv(&format!(
+            "CREATE TABLE t (id INT PRIMARY KEY, f DOUBLE, s TEXT, d DATE); {CREATE} FORMAT {format} ENVELOPE DEBEZIUM"
+        ));
+        assert_eq!(load(&place), "id,f,s,d\n1,0.1,\u{1},2024-01-02\n");
+    }
+}
+
+#[test]
+fn zero_is_a_key_of_an_auto_increment_column() {
+    let place = Place::new();
+    place.file("in/a", "0,1\n1,2\n0,3\n");
+    place.csv(&format!(
+        "CREATE TABLE t (id INT AUTO_INCREMENT PRIMARY KEY, n INT); {CREATE} REPLACE FIELDS TERMINATED BY ',' DELETE WHEN n = 0"
+    ));
+    assert_eq!(load(&place), "id,n\n0,3\n1,2\n");
+    place.file("in/b", "0,0\n");
+    assert_eq!(load(&place), "id,n\n1,2\n");
+}

@@ -47,15 +47,20 @@ impl Deletions {
             return Err(Error::User(format!("a pipeline that deletes rows must load the primary key of table '{}'", def.name)));
         }
         for (slot, field) in task.format.fields.iter().enumerate().filter(|_| stream.marks_deletions()) {
-            if stream.is_debezium && (key_slots[slot] || is_metadata(field)) {
-                continue;
-            }
             let (reader, hint) = match &transform.filter {
                 _ if key_slots[slot] => ("the primary key", "use KAFKA KEY or pipeline_message_key()"),
                 Some(filter) if filter.reads[slot] => ("WHERE", "use DELETE WHEN to keep rows out of the table"),
                 _ => continue,
             };
-            let record = if stream.is_debezium { "delete event" } else { "tombstone" };
+            let (record, hint) = if !stream.is_debezium {
+                ("tombstone", hint)
+            } else if is_metadata(field) && stream.tombstones_delete && field.default.is_none() {
+                ("tombstone", "give the field a DEFAULT, or add ON TOMBSTONE IGNORE")
+            } else if is_metadata(field) || key_slots[slot] {
+                continue;
+            } else {
+                ("delete event", hint)
+            };
             return Err(Error::User(format!("{reader} depends on field '{}', which a {record} lacks: {hint}", field.name)));
         }
         let condition = stream.delete_when.map(|slot| transform.condition(slot));

@@ -97,7 +97,7 @@ impl Bound {
             tombstones_delete: clauses.tombstones_delete == Some(true),
             is_debezium: clauses.is_debezium,
         };
-        check_stream(writes, def, clauses, &stream)?;
+        check_stream(writes, def, definition, &stream)?;
         let mut planner = TransformPlanner::new(writes, def, &format, &stream, bound.now);
         for (column, query) in bound.values {
             planner.push(column, query)?;
@@ -123,10 +123,14 @@ impl Bound {
     }
 }
 
-fn check_stream(writes: &Writes, def: &TableDef, clauses: &StreamClauses, stream: &StreamSpec) -> Result<()> {
+fn check_stream(writes: &Writes, def: &TableDef, definition: &PipelineDefinition, stream: &StreamSpec) -> Result<()> {
+    let (clauses, mut properties) = (definition.stream(), definition.config.0.keys().chain(definition.credentials.0.keys()));
+    let has_oauth = properties.any(|name| name.starts_with("sasl.oauthbearer."));
     // An older coordinator could not read the stored definition.
-    if (*clauses != StreamClauses::default() || !stream.attributes.is_empty()) && writes.store().has_old_leaf_writes() {
-        let what = "ROOT, message attributes and change streams require feature level 2";
+    if (*clauses != StreamClauses::default() || !stream.attributes.is_empty() || has_oauth)
+        && writes.store().has_old_leaf_writes()
+    {
+        let what = "ROOT, OAUTHBEARER, message attributes and change streams require feature level 2";
         return Err(Error::Invalid(format!("{what}: upgrade and start all nodes (see SHOW CLUSTER NODES)")));
     }
     if clauses.deletes() && def.unique_keys.first().is_none_or(|key| key.name != "PRIMARY") {

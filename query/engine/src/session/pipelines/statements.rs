@@ -45,11 +45,17 @@ impl Dispatcher {
 }
 
 impl Writes {
-    /// Chooses the resource pool and the time zone of a pipeline.
+    /// Chooses the resource pool, the time zone and the `sql_mode` of a pipeline.
     pub(crate) fn use_pipeline_settings(&self, pipeline: &Pipeline) -> Result<()> {
         if let Some(pool) = &pipeline.definition.resource_pool {
             self.cx().pools().check_pool_choice(pool)?;
             self.cx().variables.lock().set("resource_pool", Some(pool.as_str()))?;
+        }
+        if pipeline.definition.stream().deletes() {
+            // A generated value in place of 0 would identify another row.
+            let mut variables = self.cx().variables.lock();
+            let mode = format!("{},NO_AUTO_VALUE_ON_ZERO", variables.get("sql_mode")?);
+            variables.set("sql_mode", Some(mode.trim_start_matches(',')))?;
         }
         self.cx().variables.set_time_zone(&pipeline.stored().zone)
     }

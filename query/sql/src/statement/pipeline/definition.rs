@@ -133,9 +133,16 @@ impl PipelineDefinition {
         &self.stream
     }
 
-    /// Replaces the field list with these columns, which CSV fields match by position.
+    /// Replaces the field list with these columns, which CSV fields match by position. The fields of columns that KAFKA KEY loads are
+    /// discarded.
     pub fn set_columns(&mut self, columns: &[String]) {
-        let field = |name: &String| FieldMapping { target: FieldTarget::Column(name.clone()), path: None, default: None };
+        let field = |name: &String| {
+            let loads =
+                |key: &FieldMapping| matches!(&key.target, FieldTarget::Column(own) if own.to_lowercase() == name.to_lowercase());
+            let target =
+                if self.stream.key_fields.iter().any(loads) { FieldTarget::Discard } else { FieldTarget::Column(name.clone()) };
+            FieldMapping { target, path: None, default: None }
+        };
         self.fields = columns.iter().map(field).collect();
     }
 
