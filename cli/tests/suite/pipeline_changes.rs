@@ -146,3 +146,18 @@ fn zero_is_a_key_of_an_auto_increment_column() {
     place.file("in/b", "0,0\n");
     assert_eq!(load(&place), "id,n\n1,2\n");
 }
+
+#[test]
+fn values_that_would_be_misread_are_errors() {
+    let bits = r#"AVRO SCHEMA '{"type": "record", "name": "r", "fields": [{"name": "id", "type": "int"},
+        {"name": "b", "type": {"type": "bytes", "connect.name": "io.debezium.data.Bits"}}]}'"#;
+    let repeated = r#"{"op": "c", "after": {"id": 1, "b": 1, "b": 2}}"#;
+    for (format, record, error) in [(bits, "\x02\x04\x01\x02", "Bits"), ("JSON ENVELOPE DEBEZIUM", repeated, "more than once")] {
+        let place = Place::new();
+        place.file("in/a", record);
+        place.csv("CREATE TABLE t (id INT PRIMARY KEY, b BIT(16))");
+        let refusal = place.run(&format!("{CREATE} FORMAT {format}; START PIPELINE p FOREGROUND")).stderr;
+        let refusal = String::from_utf8(refusal).unwrap();
+        assert!(refusal.contains(error), "{refusal}");
+    }
+}

@@ -9,6 +9,7 @@ use arrow::temporal_conversions::timestamp_s_to_datetime;
 use num_bigint::BigInt;
 
 pub(crate) const DECIMAL: &str = "org.apache.kafka.connect.data.Decimal";
+pub(crate) const BITS: &str = "io.debezium.data.Bits";
 /// A struct of `scale` and `value`.
 pub(crate) const VARIABLE_DECIMAL: &str = "io.debezium.data.VariableScaleDecimal";
 /// Debezium's values for PostgreSQL's infinite timestamps, in any unit.

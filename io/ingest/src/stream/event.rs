@@ -171,6 +171,8 @@ impl Mapping {
         }
         // The decoder reports members without a column.
         for ((name, _), _) in row.members.iter().zip(is_mapped).filter(|(_, is_mapped)| !is_mapped) {
+            let field = self.fields.iter().position(|field| field.spec.name == *name);
+            misfits.extend(field.map(|at| (at, "the row has this member more than once".to_owned())));
             begin_member(name, &mut json).push_str("null");
         }
         json.push('}');

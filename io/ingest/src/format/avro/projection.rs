@@ -50,6 +50,10 @@ fn project(schema: &Arc<Type>, paths: &[Path<'_>]) -> Parsed {
         _ if paths.iter().any(|(path, target)| path.is_empty() && needs_text(schema, target)) => {
             return read_as(Form::Text, schema);
         }
+        // A BIT column would take the bytes for big-endian.
+        _ if matches!(schema.meaning, Some(Meaning::Bits)) && paths.iter().any(|(_, target)| target.ty.is_numeric()) => {
+            return Err("Debezium's Bits cannot be loaded into a BIT or numeric column: use BLOB".to_owned());
+        }
         Kind::Recursive(_) if paths.is_empty() => return read_as(Form::Skipped, schema),
         Kind::Recursive(_) => return Err(format!("recursive Avro type '{}' cannot be loaded: omit its field", schema.name)),
         Kind::Array(item) => Kind::Array(project(item, &below(&|_| false))?),

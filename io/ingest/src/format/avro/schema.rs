@@ -18,7 +18,7 @@ use arrow::datatypes::{DECIMAL256_MAX_PRECISION, i256};
 use serde_json::{Value, json};
 
 use super::unions::{BRANCH, UNION};
-use crate::connect::{DECIMAL, Temporal, VARIABLE_DECIMAL};
+use crate::connect::{BITS, DECIMAL, Temporal, VARIABLE_DECIMAL};
 
 const MAX_DEPTH: usize = 32;
 /// References to named types can make a short schema expand exponentially.
@@ -77,6 +77,8 @@ pub(super) enum Meaning {
     /// With its scale.
     Decimal(i64),
     VariableDecimal,
+    /// Little-endian bytes, which are not converted.
+    Bits,
 }
 
 #[derive(Clone)]
@@ -274,6 +276,7 @@ fn meaning(kind: &Kind, name: &str, schema: &Value) -> Option<Meaning> {
         Kind::Bytes(_) if connect == DECIMAL => {
             schema["connect.parameters"]["scale"].as_str()?.parse().ok().map(Meaning::Decimal)
         }
+        Kind::Bytes(_) if connect == BITS => Some(Meaning::Bits),
         Kind::Record(fields) if connect == VARIABLE_DECIMAL => {
             let [(_, scale), (_, value)] = &fields[..] else { return None };
             matches!((&scale.kind, &value.kind), (Kind::Int, Kind::Bytes(None))).then_some(Meaning::VariableDecimal)
