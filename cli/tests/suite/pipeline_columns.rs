@@ -98,6 +98,8 @@ fn a_header_that_does_not_fit_rejects_its_file() {
     for (columns, clauses, header, reason) in [
         (COLUMNS, "", "id,price,quantity", "the file has 'quantity'"),
         (COLUMNS, "", "id,cost,quantity", "the file has 'cost'"),
+        (COLUMNS, "", "t.id,t.price,t.qty", "cannot use the header in line 1"),
+        (COLUMNS, "", "Order ID,Unit Price,Order Qty", "cannot use the header in line 1"),
         (COLUMNS, "", "id,price,qty,a,b,c,d", "fewer than half"),
         (COLUMNS, "", "id,price,price", "'price' appears more than once"),
         (COLUMNS, "", "\n#id,price,qty", "line 2: column 'id'"),
@@ -134,6 +136,7 @@ fn other_first_lines_do_not_reject_a_file() {
         ("", commented.as_str(), 0),
         ("", "id,price,tax,qty\n1,100,7,2\n", 0),
         ("(id, @, qty, price)", "1,\"a\nid,x,price,qty\n\",2,100\n", 0),
+        ("", "t.id,t.qty,t.price\n1,2,100\n", 1),
         ("", "5,price,6\n1,2,100\n", 1),
         ("(id, @, @p, qty) SET price = @p", "id,unused,cost,qty\n1,0,100,2\n", 0),
         ("IGNORE 1 LINES (id, price, qty)", "id,cost,quantity\n1,100,2\n", 0),

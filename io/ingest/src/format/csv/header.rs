@@ -79,6 +79,8 @@ struct Resemblance {
     is_likely: bool,
     /// It names that many fields, and one of them is not at its position.
     is_reordered: bool,
+    /// It has no number, and several fields are part of a name at another position, as in `t.id,t.price,t.qty`.
+    hints_at_reordering: bool,
 }
 
 impl Resemblance {
@@ -94,7 +96,15 @@ impl Resemblance {
         }
         let has_many = named >= 2 && 2 * named >= names.len().min(width);
         let has_number = names.iter().any(|name| !name.is_empty() && name.chars().all(char::is_numeric));
-        Resemblance { is_likely: has_many || (named > 0 && !has_number), is_reordered: has_many && is_moved }
+        let is_elsewhere = |(at, field): &(usize, &String)| {
+            let has_field = |name: &String| name.contains(field.as_str());
+            field.contains(char::is_alphabetic) && !names.get(*at).is_some_and(has_field) && names.iter().any(has_field)
+        };
+        Resemblance {
+            is_likely: has_many || (named > 0 && !has_number),
+            is_reordered: has_many && is_moved,
+            hints_at_reordering: !has_number && fields.iter().enumerate().filter(is_elsewhere).nth(1).is_some(),
+        }
     }
 }
 
@@ -123,7 +133,7 @@ impl Csv {
             let (names, Line { number, offset, is_first, .. }) = (line.names(), &line);
             let has_values = self.is_record(fields, &line, names.len());
             let is_record = has_values || self.is_record(fields, &line, line.record.fields());
-            let Resemblance { is_likely, is_reordered } = Resemblance::of(&names, &field_names, width);
+            let Resemblance { is_likely, is_reordered, hints_at_reordering } = Resemblance::of(&names, &field_names, width);
             let is_placed = !line.is_continued && (*is_first || (follows_titles && names.len() > 1 && !is_record));
             if is_placed
                 && !has_values
@@ -136,7 +146,8 @@ impl Csv {
                 continue;
             }
             let may_be_header = !is_record && first_record.is_none() && (*is_first || names.len() == width);
-            if is_reordered || (is_likely && may_be_header && self.mapping(fields, &names).is_err()) {
+            let is_suspect = is_likely || (hints_at_reordering && *is_first && names.len() == width);
+            if is_reordered || (is_suspect && may_be_header && self.mapping(fields, &names).is_err()) {
                 return Start::Misfit(*number, self.misfit(fields, &line, is_record));
             }
             let is_short = !is_record && names.iter().filter(|name| !name.is_empty()).count() < width;
