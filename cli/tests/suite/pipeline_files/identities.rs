@@ -3,6 +3,7 @@
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::PathBuf;
+use std::process::Command;
 
 use super::{START, error, load};
 use crate::place::Place;
@@ -40,6 +41,10 @@ impl Inbox {
     fn copy_and_truncate(&self, from: &str, to: &str) {
         fs::copy(self.folder.join(from), self.folder.join(to)).unwrap();
         File::create(self.folder.join(from)).unwrap();
+    }
+
+    fn gzip(&self, arguments: &[&str]) {
+        assert!(Command::new("gzip").args(arguments).current_dir(&self.folder).status().unwrap().success());
     }
 
     /// Runs the pipeline, and returns all rows.
@@ -91,6 +96,50 @@ fn a_rotated_log_is_followed_even_to_a_name_that_is_not_selected() {
             assert_eq!(inbox.load(), "1 2 3 4 5 6 7", "{pattern}");
         }
     }
+}
+
+#[test]
+fn unselected_files_of_other_logs_are_not_followed() {
+    for (pattern, rotated, other) in [("web-1.log", "web-1.log.1", "web-2.log.1"), ("*.log", "web-1.done", "web-2.done")] {
+        let inbox = Inbox::new(pattern, "");
+        inbox.append("web-1.log", "1\n");
+        inbox.load();
+        inbox.rename("web-1.log", rotated);
+        inbox.append(other, "9\n");
+        inbox.append("web-1.log", "2\n");
+        assert_eq!(inbox.load(), "1 2", "{pattern}");
+    }
+}
+
+#[test]
+fn a_file_that_is_renamed_and_compressed_is_known() {
+    let inbox = Inbox::new("", "");
+    inbox.deliver("a.csv", "1\n");
+    inbox.load();
+    inbox.rename("a.csv", "done/0104.csv");
+    inbox.gzip(&["done/0104.csv"]);
+    inbox.deliver("a.csv", "2\n");
+    assert_eq!((inbox.load().as_str(), inbox.errors()), ("1 2", vec![]));
+}
+
+#[test]
+fn a_compressed_copy_of_a_followed_file_is_no_generation() {
+    let inbox = Inbox::new("*.log", "");
+    inbox.deliver("app.log", "1\n");
+    inbox.load();
+    inbox.rename("app.log", "app.log.1");
+    inbox.gzip(&["-k", "app.log.1"]);
+    assert_eq!(inbox.load(), "1");
+}
+
+#[test]
+fn a_file_that_has_grown_is_shown_as_unloaded() {
+    let inbox = Inbox::new("", "");
+    inbox.append("a", "1\n");
+    inbox.load();
+    inbox.append("a", "2\n");
+    let query = "TEST PIPELINE p; SELECT file_state FROM information_schema.pipelines_files";
+    assert!(inbox.place.csv(query).ends_with("\nUnloaded\n"));
 }
 
 #[test]

@@ -176,9 +176,17 @@ pub(super) fn files(source: &Source<'_>, cancel: &CancelToken) -> Result<Vec<Par
     let statuses = statuses(source.view.store, true);
     let mut parts = vec![];
     for found in visible(source)?.into_iter().filter(|found| found.kind() != SourceKind::Kafka) {
-        let known = state::files(&found.store, &found.pipeline.table, cancel)?;
+        let mut known = state::files(&found.store, &found.pipeline.table, cancel)?;
         let mut pending = found.status(&statuses).map(|status| status.pending_files.clone()).unwrap_or_default();
-        pending.retain(|(name, _)| known.binary_search_by(|known| known.file.name.cmp(name)).is_err());
+        pending.retain(|(name, size)| {
+            let Ok(at) = known.binary_search_by(|known| known.file.name.cmp(name)) else { return true };
+            // The file may have grown since its last batch.
+            if known[at].state == state::FileState::Loaded && *size > known[at].file.size {
+                known[at].track_mut().presence = state::Presence::Listed;
+                known[at].file.size = *size;
+            }
+            false
+        });
         parts.push(paged(found.clone(), known, |found, known| {
             let rest = [number(known.file.size), number(known.rows), number(known.batch), time(known.time)];
             let is_partial = known.state == state::FileState::Loaded && !known.is_gone() && known.unread(&known.file) > 0;

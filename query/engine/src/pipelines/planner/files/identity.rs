@@ -5,17 +5,17 @@
 //! 3. A longer file of the same name that starts with them.
 //! 4. A copy of the consumed bytes, possibly compressed, whose original has just been truncated, or has vanished and is its [`Kin`].
 //! 5. A shorter copy of a truncated log, whose last records were read between the copy and the truncation.
+//! 6. A compressed copy under any name that has kept the modification time of its vanished original.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::path::Path;
-use std::time::SystemTime;
 
 use stoa_ingest::internal::{FileId, FilePosition, Fingerprint, Found, Probe, RecordPosition, Resume, State as Decoding};
 use stoa_ingest::{Error, Result};
 
 use super::Context;
-use super::kin::{Kin, series, split, stems, unpacked};
+use super::kin::{Generations, Kin, MAX_NAMESAKES, split, stems, unpacked};
 use crate::pipelines::state::{Change, ErrorRow, FileState, KnownFile, Presence, Writing};
 
 /// A listing is not atomic, so a file counts as gone only if two in a row lack it. This bounds their number.
@@ -122,8 +122,7 @@ struct Matcher<'a, 'v> {
     truncated: BTreeMap<&'a str, Found>,
     /// The files without a predecessor so far.
     unmatched: Vec<(Found, Presence)>,
-    /// The earliest modification time in each [`series`] of followed files.
-    generations: HashMap<String, SystemTime>,
+    generations: Generations,
     verdicts: &'v mut Verdicts,
     out: Survey,
 }
@@ -149,7 +148,7 @@ impl<'a, 'v> Matcher<'a, 'v> {
         let displaced = displaced.map(|known| (known.file.name.as_str(), known)).collect();
         verdicts.retain(|name, _| unmatched.binary_search_by(|(found, _)| found.file.name.cmp(name)).is_ok());
         let out = Survey { listing, unread, updates: Updates::default() };
-        Matcher { cx, displaced, truncated: BTreeMap::new(), unmatched, generations: HashMap::new(), verdicts, out }
+        Matcher { cx, displaced, truncated: BTreeMap::new(), unmatched, generations: Generations::default(), verdicts, out }
     }
 
     fn listed(&self, name: &str) -> Option<&Found> {
@@ -187,7 +186,16 @@ impl<'a, 'v> Matcher<'a, 'v> {
             Vec::from_iter(logs.iter().chain(exports).copied().filter(|known| known.file.name != found.file.name))
         };
         self.apply(&|found| [kin.originals(&found.file), rotated(found)].concat(), Self::copy)?;
-        self.apply(&rotated, Self::shorter_copy)
+        self.apply(&rotated, Self::shorter_copy)?;
+        let mut versions = HashMap::<&str, Vec<&KnownFile>>::new();
+        for known in self.missing().filter(|known| unpacked(&known.file.name) == known.file.name) {
+            versions.entry(&known.file.version).or_default().push(known);
+        }
+        let packed = |found: &Found| {
+            let originals = versions.get(found.file.version.as_str()).filter(|originals| originals.len() <= MAX_NAMESAKES);
+            originals.filter(|_| unpacked(&found.file.name) != found.file.name).cloned().unwrap_or_default()
+        };
+        self.apply(&packed, Self::copy)
     }
 
     /// Adds the files that the source does not select, but to whose names a missing file may have been rotated.
@@ -241,8 +249,7 @@ impl<'a, 'v> Matcher<'a, 'v> {
     fn inherit(&mut self, known: &KnownFile, mut row: KnownFile, found: &Found, presence: Presence) {
         self.displaced.remove(known.file.name.as_str());
         if presence == Presence::Followed {
-            let earliest = self.generations.entry(series(&found.file.name)).or_insert(found.modified);
-            *earliest = found.modified.min(*earliest);
+            self.generations.add(&known.file.name, found);
         }
         // Under a name of its own, a replacement is a new delivery.
         let [old, new] = [&known.file, &found.file].map(|file| split(&file.name).1.split('.').next());
@@ -376,9 +383,7 @@ impl<'a, 'v> Matcher<'a, 'v> {
     /// `missed` are the known files that the previous listing lacked too.
     fn finish(mut self, missed: &BTreeSet<&str>) -> Survey {
         let takes_empty_files = self.cx.source.policy().takes_empty_files;
-        // A log may have been rotated several times since the last poll.
-        let is_later =
-            |found: &Found| self.generations.get(&series(&found.file.name)).is_some_and(|time| found.modified >= *time);
+        let is_later = |found: &Found| self.generations.continues(found, &self.out.listing);
         self.unmatched.retain(|(found, presence)| {
             (*presence == Presence::Listed || is_later(found)) && (found.file.size > 0 || takes_empty_files)
         });

@@ -1,14 +1,16 @@
 //! Which names suggest that a file is a copy of another. Equal contents alone do not, because two deliveries can be equal.
 
 use std::collections::{HashMap, HashSet};
+use std::time::SystemTime;
 
 use stoa_ingest::FileVersion;
+use stoa_ingest::internal::Found;
 
 use crate::pipelines::state::KnownFile;
 
 const SEPARATORS: [char; 3] = ['.', '-', '_'];
 /// A name that more files share says nothing without their size.
-const MAX_NAMESAKES: usize = 8;
+pub(super) const MAX_NAMESAKES: usize = 8;
 
 /// The folder and the name in it.
 pub(super) fn split(name: &str) -> (&str, &str) {
@@ -32,7 +34,7 @@ pub(super) fn unpacked(name: &str) -> &str {
 }
 
 /// What the members of a series have in common: a path without digits and hexadecimal IDs.
-pub(super) fn series(path: &str) -> String {
+fn series(path: &str) -> String {
     let is_id =
         |part: &str| part.contains(|c: char| c.is_ascii_digit()) && part.chars().all(|c| c.is_ascii_hexdigit() || c == '-');
     let parts = unpacked(path).split('/').map(|part| if is_id(part) { "" } else { part });
@@ -43,6 +45,46 @@ pub(super) fn series(path: &str) -> String {
 pub(super) fn may_move(from: &str, to: &str) -> bool {
     let [old_values, new_values] = [from, to].map(|folder| folder.split('/').filter(|part| part.contains('=')));
     from == to || (!to.contains('=') || old_values.eq(new_values)) && series(from) != series(to)
+}
+
+/// A path without its extension, apart from that of its compression.
+fn base(path: &str) -> &str {
+    let path = unpacked(path);
+    path.rsplit_once('.').filter(|(_, extension)| !extension.contains('/')).map_or(path, |(base, _)| base)
+}
+
+/// The files that were followed to names that the source does not select.
+#[derive(Default)]
+pub(super) struct Generations {
+    /// The earliest modification time in each [`series`].
+    earliest: HashMap<String, SystemTime>,
+    /// The [`base`] of each previous path.
+    bases: HashSet<String>,
+    /// The current paths, [`unpacked`].
+    paths: HashSet<String>,
+}
+
+impl Generations {
+    pub fn add(&mut self, previous: &str, found: &Found) {
+        let earliest = self.earliest.entry(series(&found.file.name)).or_insert(found.modified);
+        *earliest = found.modified.min(*earliest);
+        self.bases.insert(base(previous).to_owned());
+        self.paths.insert(unpacked(&found.file.name).to_owned());
+    }
+
+    /// Whether an unselected file is a later generation of a followed one, as when a log was rotated several times since the last poll.
+    /// `web-2.log.1` is in the series of `web-1.log.1`, but belongs to another log. `listing` is sorted by name.
+    pub fn continues(&self, found: &Found, listing: &[Found]) -> bool {
+        let path = found.file.name.as_str();
+        let is_log = |stem: &str| {
+            let later = &listing[listing.partition_point(|listed| listed.file.name.as_str() < stem)..];
+            let mut names = later.iter().map(|listed| listed.file.name.as_str()).take_while(|name| name.starts_with(stem));
+            self.bases.contains(stem) || names.any(|name| base(name) == stem)
+        };
+        self.earliest.get(&series(path)).is_some_and(|time| found.modified >= *time)
+            && !self.paths.contains(unpacked(path))
+            && stems(path).filter(|stem| stem.len() > split(path).0.len()).any(is_log)
+    }
 }
 
 type Files<'a> = Vec<&'a KnownFile>;
