@@ -134,6 +134,7 @@ struct FilePosition {
     inArray @11 :Void;
     unterminated @12 :Void;
   }
+  needsHeader @13 :Bool;     # a header gave the fields another order than their positions
 
   struct Edges {
     headBytes @0 :UInt32;

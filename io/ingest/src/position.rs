@@ -60,6 +60,9 @@ pub struct RecordPosition {
     pub lines: u64,
     /// The state of the decoder.
     pub state: State,
+    /// A CSV header gave the fields another order, so records without it cannot be loaded by position.
+    #[serde(default)]
+    pub needs_header: bool,
 }
 
 /// What the meaning of a text depends on, apart from the text itself.

@@ -245,3 +245,21 @@ fn backups_and_swapped_contents_are_not_rotations() {
     inbox.deliver("a.csv", "2\n3\n");
     assert_eq!(inbox.load(), "1 1 2 2 3");
 }
+
+#[test]
+fn a_truncated_file_needs_a_header_that_reordered_its_columns() {
+    for (header, rest, is_loaded) in [("n,id", "20,2\n", false), ("n,id", "n,id\n20,2\n", true), ("id,n", "2,20\n", true)] {
+        let inbox = Inbox::new("", "");
+        inbox.place.csv("ALTER TABLE t ADD COLUMN n INT; CREATE OR REPLACE PIPELINE p AS LOAD DATA FS 'in' INTO TABLE t");
+        inbox.append("a.csv", &format!("{header}\n1,1\n"));
+        inbox.load();
+        inbox.copy_and_truncate("a.csv", "a.csv.1");
+        inbox.load();
+        inbox.append("a.csv", rest);
+        if is_loaded {
+            assert_eq!(inbox.load(), "1,1 2,20");
+        } else {
+            assert!(error(&inbox.place, START).contains("lost a header"));
+        }
+    }
+}

@@ -21,6 +21,7 @@ pub(super) fn write_position(FilePosition { prefix, resume }: &FilePosition, mut
     };
     to.set_text(at.text);
     to.set_lines(at.lines);
+    to.set_needs_header(at.needs_header);
     let mut to = to.init_state();
     match at.state {
         State::Records => to.set_records(()),
@@ -41,7 +42,12 @@ pub(super) fn read_position(from: wire::Reader<'_>) -> capnp::Result<FilePositio
         state::Unterminated(()) => State::Unterminated,
     };
     let resume = match from.get_resume().which()? {
-        resume::At(()) => Resume::At(RecordPosition { text: from.get_text(), lines: from.get_lines(), state }),
+        resume::At(()) => Resume::At(RecordPosition {
+            text: from.get_text(),
+            lines: from.get_lines(),
+            state,
+            needs_header: from.get_needs_header(),
+        }),
         resume::AfterLoaded(()) => Resume::AfterLoaded,
         resume::AfterSkipped(()) => Resume::AfterSkipped,
     };

@@ -126,7 +126,8 @@ impl<'a, F: TextFormat> TextFile<'a, F> {
                 sink,
             )?;
             self.spare.lock().extend(is_ordinary.then_some(chunk));
-            delivered.next = RecordPosition { text: text + end.at as u64, lines: lines + end.line, state: end.state };
+            delivered.next =
+                RecordPosition { text: text + end.at as u64, lines: lines + end.line, state: end.state, ..delivered.next };
             (delivered.document, at) = (end.document, at + end.at);
         }
         if !delivered.carried.keep(text, at) {

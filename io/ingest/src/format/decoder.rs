@@ -193,7 +193,8 @@ impl Decoder {
                 let detected = csv.for_file(fields, &head, part).map_err(|reason| unreadable(name, &reason))?;
                 let Some(csv) = detected else { return Ok(None) };
                 let text = csv.without_padding(fields, OpenText { head, text, storage }, part.is_complete);
-                part.stop(storage, TextFile::new(&csv, fields, part).read(text, threads, sink)?)
+                let next = TextFile::new(&csv, fields, part).read(text, threads, sink)?;
+                part.stop(storage, RecordPosition { needs_header: csv.is_reordered(), ..next })
             }
             Format::Json(json) if json.has_root() && !part.is_complete => return Ok(None),
             Format::Json(json) => {

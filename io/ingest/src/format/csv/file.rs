@@ -19,6 +19,9 @@ const SAMPLE_BYTES: usize = 16 << 10;
 /// The lines in which a header may overrule the delimiter that the records suggest.
 const HEADER_LINES: u64 = 32;
 
+const LOST_HEADER: &str = "it was truncated, and lost a header that had the columns in another order: restore the header, or \
+                           use a field list and ALTER PIPELINE ... DROP FILE";
+
 /// A dialect, the start of the file in it, and whether more records may change them.
 type Detected = (Csv, Start, bool);
 
@@ -45,9 +48,15 @@ impl Csv {
         match start {
             Start::Header(header) => csv.use_header(fields, header, head),
             Start::Misfit(_, reason) => return Err(reason),
+            Start::Record(_) | Start::Unknown if part.from.needs_header => return Err(LOST_HEADER.to_owned()),
             Start::Record(_) | Start::Unknown => csv.report_unused_header(fields, head),
         }
         csv.check_number_format(fields, head).map(|()| Some(csv))
+    }
+
+    /// Whether a header has moved a field from its position.
+    pub fn is_reordered(&self) -> bool {
+        self.cells.iter().enumerate().any(|(at, cell)| cell.is_some_and(|cell| cell != at))
     }
 
     fn with_syntax(&self, syntax: Syntax) -> Csv {

@@ -337,6 +337,7 @@ impl<'a, 'v> Matcher<'a, 'v> {
                 return Ok(Some(row));
             }
         };
+        let mut state = Decoding::Records;
         if let Some(original) = self.truncated.get(known.file.name.as_str())
             && self.cx.framing == super::Framing::Lines
             && known.state == FileState::Loaded
@@ -349,12 +350,21 @@ impl<'a, 'v> Matcher<'a, 'v> {
         {
             // The writer was within a line. Neither half of it may pass for a record.
             probe.check_unchanged()?;
+            (state, row.track_mut().writing) = (Decoding::Unterminated, Writing::Cut);
+        }
+        self.restart_truncated(known, state);
+        Ok(Some(row))
+    }
+
+    /// Records what the new contents of a truncated file depend on.
+    fn restart_truncated(&mut self, known: &KnownFile, state: Decoding) {
+        let needs_header = matches!(known.track().position.resume, Resume::At(at) if at.needs_header);
+        let start = RecordPosition { state, needs_header, ..RecordPosition::default() };
+        if let Some(original) = self.truncated.get(known.file.name.as_str()).filter(|_| start != RecordPosition::default()) {
             let mut rest = KnownFile::new(original);
-            rest.track_mut().position.resume = Resume::At(RecordPosition { state: Decoding::Unterminated, ..Default::default() });
-            row.track_mut().writing = Writing::Cut;
+            rest.track_mut().position.resume = Resume::At(start);
             self.out.updates.put(rest);
         }
-        Ok(Some(row))
     }
 
     fn longer(&mut self, known: &KnownFile, found: &Found, probe: &Probe<'_>) -> Result<Option<KnownFile>> {
@@ -377,6 +387,7 @@ impl<'a, 'v> Matcher<'a, 'v> {
         probe.check_unchanged()?;
         let mut row = known.clone();
         row.track_mut().position = FilePosition { prefix: probe.fingerprint()?, resume: Resume::AfterLoaded };
+        self.restart_truncated(known, Decoding::Records);
         Ok(Some(row))
     }
 
