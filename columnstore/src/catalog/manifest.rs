@@ -87,7 +87,7 @@ impl Catalog {
         for (i, table) in self.tables.values().enumerate() {
             write_table(table, tables.reborrow().get(i as u32), run_bytes)?;
             // A backup has no version file, so its tables tell older releases to refuse it.
-            if version >= crate::version::NATIVE_VERSION && table.def.may_use_native_encodings() {
+            if version >= crate::version::NATIVE_VERSION && may_use_native_encodings(&table.def) {
                 let required = tables.reborrow().get(i as u32).get_required();
                 tables.reborrow().get(i as u32).set_required(required | REQUIRES_NATIVE);
             }
@@ -153,6 +153,11 @@ impl Catalog {
         (catalog.definitions, catalog.stored) = (0, 0);
         Ok((catalog, from.get_first_log()))
     }
+}
+
+/// Whether the segments of a table may use the encodings of format version 4 although its definition does not require them.
+fn may_use_native_encodings(def: &TableDef) -> bool {
+    def.columns.iter().any(|column| column.is_json() || column.is_uuid())
 }
 
 fn write_table(from: &Table, mut to: table::Builder<'_>, run_bytes: usize) -> Result<()> {

@@ -132,7 +132,7 @@ impl TableDef {
     }
 
     /// Whether the definition requires format version 5, and feature level 2 on a cluster: it has a collation of version 2,
-    /// global keys, or keys that compare JSON by value.
+    /// global keys, row policies, or keys that compare JSON by value.
     #[doc(hidden)]
     #[must_use]
     pub fn needs_version_5(&self) -> bool {
@@ -146,10 +146,5 @@ impl TableDef {
             || !self.row_policies().is_empty()
             || self.collation().is_some_and(|collation| collation.version() == 2)
             || declared.chain(computed).chain(checks).any(stoa_types::Collation::is_version_2_in)
-    }
-
-    /// Whether its segments may use the encodings of format version 4 although the definition does not require them.
-    pub(crate) fn may_use_native_encodings(&self) -> bool {
-        self.columns.iter().any(|column| column.is_json() || column.is_uuid())
     }
 }
