@@ -18,6 +18,8 @@ mod load;
 #[cfg(feature = "cluster")]
 mod nodes;
 #[cfg(feature = "cluster")]
+pub(crate) mod origin;
+#[cfg(feature = "cluster")]
 mod serve;
 #[cfg(feature = "cluster")]
 mod sessions;
@@ -29,6 +31,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, FromArgMatches, Parser, Subcommand, ValueEnum};
+use stoa_engine::internal::parse_bytes;
 
 #[cfg(feature = "cluster")]
 pub use admin::{AdminCommand, Scope};
@@ -173,14 +176,13 @@ impl Cli {
         mut command: clap::Command,
         arguments: Vec<OsString>,
     ) -> Result<(Cli, further::FurtherArgs), clap::Error> {
-        let matches = command.try_get_matches_from_mut(arguments)?;
+        let matches = command.try_get_matches_from_mut(&arguments)?;
         let cli = Cli::from_arg_matches(&matches)?;
         #[cfg(feature = "cluster")]
         let cli = cli.chosen(&matches).map_err(|what| command.error(clap::error::ErrorKind::ArgumentConflict, what))?;
         #[cfg(feature = "cluster")]
-        if let Some((_, matches)) = matches.subcommand() {
-            let (sessions, latency) = (sessions::further_defaults(matches), latency::LatencyArgs::read(matches));
-            return Ok((cli, further::FurtherArgs { sessions, latency }));
+        if let Some((name, matches)) = matches.subcommand() {
+            return Ok((cli, further::FurtherArgs::read(name, matches, arguments)));
         }
         Ok((cli, further::FurtherArgs::default()))
     }
@@ -262,19 +264,6 @@ pub struct CheckArgs {
     /// Data or leaf directory (must not be in use), or backup location (directory or s3://BUCKET/PREFIX)
     #[arg(long, value_name = "DIR", env = "STOA_DATA", default_value = "./stoa-data")]
     pub data: PathBuf,
-}
-
-fn parse_bytes(text: &str) -> Result<usize, String> {
-    let digits = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
-    let number: f64 = text[..digits].parse().map_err(|_| "expected a size such as 512MiB or 4GiB".to_owned())?;
-    let unit = match text[digits..].trim().to_ascii_lowercase().as_str() {
-        "" | "b" => 1.0,
-        "k" | "kb" | "kib" => 1024.0,
-        "m" | "mb" | "mib" => 1024.0 * 1024.0,
-        "g" | "gb" | "gib" => 1024.0 * 1024.0 * 1024.0,
-        unit => return Err(format!("unknown size unit '{unit}': use KiB, MiB or GiB")),
-    };
-    Ok((number * unit) as usize)
 }
 
 fn parse_scale(text: &str) -> Result<f64, String> {

@@ -69,6 +69,14 @@ pub fn apply(command: Command, path: &Path) -> Result<Command> {
     Ok(command)
 }
 
+/// The keys of a file that apply to a command; none if it cannot be read.
+#[cfg(feature = "cluster")]
+pub(crate) fn keys(path: &Path, command: &str) -> Vec<String> {
+    let table: Table = std::fs::read_to_string(path).ok().and_then(|text| text.parse().ok()).unwrap_or_default();
+    let own = table.get(command).and_then(Value::as_table);
+    table.keys().chain(own.into_iter().flat_map(Table::keys)).cloned().collect()
+}
+
 fn invalid(path: &Path, why: impl std::fmt::Display) -> Error {
     Error::Invalid(format!("{}: {why}", path.display()))
 }

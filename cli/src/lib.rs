@@ -36,6 +36,8 @@ mod progress;
 mod samples;
 #[cfg(feature = "cluster")]
 mod scrubbing;
+#[cfg(feature = "cluster")]
+mod settings;
 mod shell;
 mod statements;
 

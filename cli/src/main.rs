@@ -43,17 +43,17 @@ fn main() -> ExitCode {
         Command::Inspect(args) => commands::inspect::run(args),
         Command::Check(args) => commands::check::run(args),
         #[cfg(feature = "cluster")]
-        Command::Serve(args) => stoa::internal::serve(args, &further.sessions),
+        Command::Serve(args) => stoa::internal::serve(args, &further),
         #[cfg(feature = "cluster")]
         Command::Demo(args) => commands::demo::run(args),
         #[cfg(feature = "cluster")]
-        Command::Leaf(args) => commands::node::leaf(args),
+        Command::Leaf(args) => stoa::internal::leaf(args, &further),
         #[cfg(feature = "cluster")]
         Command::Coordinator(args) => stoa::internal::coordinator(args, &further),
         #[cfg(feature = "cluster")]
         Command::Admin(args) => commands::admin::run(args),
         #[cfg(feature = "cluster")]
-        Command::Cluster(command) => commands::cluster::run(command),
+        Command::Cluster(command) => stoa::internal::cluster(command, &further),
         #[cfg(feature = "cluster")]
         Command::Certificates(args) => commands::certificates::run(args),
     };

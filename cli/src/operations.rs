@@ -1,17 +1,17 @@
 //! The operation of a node: log, metrics, health, shutdown.
 
-use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 use stoa_exec::Admission;
 use stoa_rpc::{Io, Limits, Listener, Page, serve_pages};
 use tracing::level_filters::LevelFilter;
-use tracing_subscriber::Layer;
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
+use tracing_subscriber::{Layer, Registry, reload};
 
 use crate::args::{LogFormat, LogLevel, NodeArgs};
 use crate::machine::Machine;
@@ -25,6 +25,9 @@ const LAST_BYTES: Duration = Duration::from_millis(100);
 /// Readers of pages at once.
 const READERS: usize = 16;
 
+/// Changes the filter of the process's log.
+static LOG_FILTER: OnceLock<reload::Handle<Targets, Registry>> = OnceLock::new();
+
 /// Logs to standard error from now on.
 ///
 /// # Errors
@@ -33,8 +36,13 @@ pub fn log(node: &NodeArgs) -> Result<()> {
     log_at(node.log_level, node.log_format)
 }
 
-/// As [`log`], for a server without logging options.
-pub(crate) fn log_at(level: LogLevel, format: LogFormat) -> Result<()> {
+/// Changes the level of the log that [`log`] has opened.
+pub(crate) fn set_log_level(level: LogLevel) -> std::result::Result<(), String> {
+    let filter = LOG_FILTER.get().ok_or("this process has no log")?;
+    filter.reload(log_filter(level)).map_err(|error| error.to_string())
+}
+
+fn log_filter(level: LogLevel) -> Targets {
     let level = match level {
         LogLevel::Error => LevelFilter::ERROR,
         LogLevel::Warn => LevelFilter::WARN,
@@ -43,7 +51,13 @@ pub(crate) fn log_at(level: LogLevel, format: LogFormat) -> Result<()> {
     };
     // The consensus library calls every coordinator that is restarted an error. What of it concerns people is logged here.
     let consensus = if level >= LevelFilter::DEBUG { LevelFilter::ERROR } else { LevelFilter::OFF };
-    let targets = Targets::new().with_default(level).with_target("openraft", consensus);
+    Targets::new().with_default(level).with_target("openraft", consensus)
+}
+
+/// As [`log`], for a server without logging options.
+pub(crate) fn log_at(level: LogLevel, format: LogFormat) -> Result<()> {
+    let (targets, handle) = reload::Layer::new(log_filter(level));
+    LOG_FILTER.get_or_init(|| handle);
     let lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr).with_ansi(false).with_target(false);
     // A failed write would be reported with `eprintln!`, which panics on the same closed pipe.
     let lines = lines.log_internal_errors(false);

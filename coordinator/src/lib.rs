@@ -25,6 +25,12 @@ mod ttl;
 mod verification;
 mod watermark_file;
 
+/// Items for the `stoa` program. They are not part of the Rust API.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::admin::settings::{current_settings, follow_settings};
+}
+
 pub use admin::ClusterAdmin;
 pub use cluster::Cluster;
 pub use membership::Membership;

@@ -10,7 +10,7 @@ use stoa_catalog::{Catalog, Privilege, Scope};
 use stoa_engine::internal::Account;
 use stoa_engine::{Error, Session};
 use stoa_rpc::session::Cancelled;
-use stoa_rpc::{MySqlClient, MySqlError, Result};
+use stoa_rpc::{MySqlClient, MySqlError, Result, Security};
 use stoa_server::{Backend, BackendSession, Digest, ErrorCode, access_denied, error_of, sha1_digest, sha2_digest};
 
 use crate::access;
@@ -21,8 +21,8 @@ use crate::service::{ClientSession, Coordinator, DEFAULT_DATABASE};
 /// Gives sessions of a coordinator to clients of the MySQL protocol.
 pub struct MySqlBackend {
     coordinator: Coordinator,
-    /// The password of clients on this machine as long as there are no users.
-    secret: String,
+    /// Its secret is the password of clients on this machine as long as there are no users.
+    security: Security,
     /// Of users that have logged in: the hash in the catalog, and the digest of that password.
     digests: Mutex<BTreeMap<String, (String, [u8; 32])>>,
 }
@@ -31,7 +31,14 @@ impl MySqlBackend {
     /// The sessions of a coordinator, in a cluster with this secret.
     #[must_use]
     pub fn new(coordinator: Coordinator, secret: &str) -> MySqlBackend {
-        MySqlBackend { coordinator, secret: secret.to_owned(), digests: Mutex::default() }
+        MySqlBackend::with_security(coordinator, Security::new(secret))
+    }
+
+    /// The same, which follows a rotation of the secret.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_security(coordinator: Coordinator, security: Security) -> MySqlBackend {
+        MySqlBackend { coordinator, security, digests: Mutex::default() }
     }
 
     /// `before` is the catalog from before the login waited for a current one.
@@ -44,7 +51,7 @@ impl MySqlBackend {
         let catalog = self.coordinator.catalog();
         match &client.password {
             _ if catalog.users.is_empty() => {
-                let right = client.password.as_ref().is_none_or(|password| *password == self.secret);
+                let right = client.password.as_ref().is_none_or(|password| password.as_bytes() == self.security.current_secret());
                 if !right || !client.from.is_loopback() {
                     let why = "the cluster has no users yet: connect locally with the cluster secret as the password";
                     return Err(access_denied(client, why));
@@ -90,7 +97,7 @@ impl Backend for MySqlBackend {
     fn digest(&self, user: &str) -> Digest {
         let catalog = self.coordinator.catalog();
         if catalog.users.is_empty() {
-            let secret = self.secret.as_bytes();
+            let secret = &self.security.current_secret();
             return Digest::Either { sha1: sha1_digest(secret), sha2: Some(sha2_digest(secret)) };
         }
         let Some(user) = catalog.user(user) else { return Digest::Unknown };

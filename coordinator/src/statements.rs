@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use parking_lot::RwLock;
 use stoa_engine::{Error, Session, error_without_password, without_password};
 use stoa_rpc::session::Cancelled;
 use stoa_rpc::{Failure, FailureKind, Result};
@@ -18,13 +19,16 @@ const SHOWN: usize = 1000;
 #[derive(Clone)]
 pub(crate) struct Statements {
     pub admin: Arc<ClusterAdmin>,
-    slow: Duration,
+    slow: Arc<RwLock<Duration>>,
     closed: Arc<AtomicBool>,
 }
 
 impl Statements {
     pub fn new(admin: Arc<ClusterAdmin>, slow: Duration) -> Statements {
-        Statements { admin, slow, closed: Arc::default() }
+        let threshold = Arc::new(RwLock::new(slow));
+        let own = threshold.clone();
+        admin.settings.node.register_seconds("long_query_time", slow, move |time| *own.write() = time);
+        Statements { admin, slow: threshold, closed: Arc::default() }
     }
 
     /// Takes no more statements.
@@ -79,7 +83,7 @@ impl Statements {
                 let error = printable(&error_without_password(sql, failure.to_string()));
                 tracing::info!(sql = line(sql), ?took, %error, "{word}");
             }
-            Ok(()) if took > self.slow => tracing::warn!(sql = line(sql), ?took, "slow statement"),
+            Ok(()) if took > *self.slow.read() => tracing::warn!(sql = line(sql), ?took, "slow statement"),
             Ok(()) => tracing::debug!(sql = line(sql), ?took, "{word}"),
         }
         outcome

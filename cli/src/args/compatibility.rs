@@ -14,6 +14,15 @@ pub enum Compatibility {
 }
 
 impl Compatibility {
+    /// The value of the `compatibility` setting.
+    #[cfg(feature = "cluster")]
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Compatibility::Stoa => "stoa",
+            Compatibility::MySql => "mysql",
+        }
+    }
+
     pub(crate) fn defaults(self) -> SessionDefaults {
         match self {
             Compatibility::Stoa => SessionDefaults::default(),

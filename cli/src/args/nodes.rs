@@ -3,12 +3,35 @@
 use std::path::PathBuf;
 
 use clap::builder::BoolishValueParser;
-use clap::{Args, Subcommand, ValueEnum};
+use clap::{Arg, Args, Subcommand, ValueEnum};
 
-use super::{AdminCommand, EngineArgs, Format, parse_bytes};
+use super::{AdminCommand, Compatibility, EngineArgs, Format, parse_bytes};
+
+pub(super) const ADDITIONAL_SECRET: &str = "additional_secret";
+pub(super) const COMPATIBILITY: &str = "compatibility";
+
+fn additional_secret() -> Arg {
+    Arg::new(ADDITIONAL_SECRET)
+        .long("additional-secret")
+        .value_name("SECRET")
+        .env("STOA_ADDITIONAL_SECRET")
+        .hide_env_values(true)
+        .hide_default_value(true)
+        .help("A second secret that the node accepts, while the cluster secret is rotated")
+}
+
+fn compatibility() -> Arg {
+    Arg::new(COMPATIBILITY)
+        .long("compatibility")
+        .value_name("SYSTEM")
+        .env("STOA_COMPATIBILITY")
+        .value_parser(str::parse::<Compatibility>)
+        .help("Preset of session defaults: stoa or mysql; remembered for later starts [default: that of the last start]")
+}
 
 /// Where a node keeps its data and listens.
 #[derive(Debug, Args)]
+#[command(arg = additional_secret())]
 pub struct NodeArgs {
     /// Data directory of the node; created if it does not exist
     #[arg(long, value_name = "DIR", env = "STOA_DATA")]
@@ -203,6 +226,7 @@ pub struct AdminArgs {
 #[derive(Debug, Subcommand)]
 pub enum ClusterCommand {
     /// Create or restart a local cluster and print its connection details
+    #[command(arg = compatibility())]
     Start {
         /// Cluster directory; created if it does not exist
         #[arg(long, value_name = "DIR")]

@@ -62,23 +62,19 @@ fn parse_level(name: &str) -> Result<IsolationLevel, &'static str> {
 }
 
 impl SessionArgs {
-    pub(crate) fn defaults(&self, further: &SessionDefaults) -> SessionDefaults {
-        let defaults = [
+    /// The global settings that the options give.
+    pub(crate) fn settings(&self, further: &SessionDefaults) -> Vec<(&'static str, String)> {
+        let mut settings = vec![
+            ("compatibility", self.compatibility.name().to_owned()),
             ("statement_timeout", format!("{}s", self.statement_timeout)),
             ("idle_in_transaction_session_timeout", format!("{}s", self.idle_transaction_timeout)),
         ];
-        let mut preset = self.compatibility.defaults().to_vec();
         if self.transaction_isolation != IsolationLevel::Auto {
-            preset.retain(|(name, _)| *name != "default_transaction_isolation");
-            preset.push(("default_transaction_isolation", self.transaction_isolation.name().to_owned()));
+            settings.push(("default_transaction_isolation", self.transaction_isolation.name().to_owned()));
         }
-        let native_types = self.native_types.then(|| ("native_types", "ON".to_owned()));
-        defaults
-            .into_iter()
-            .chain(preset)
-            .chain(native_types)
-            .chain(further.iter().cloned())
-            .chain(self.wait_timeout.map(|seconds| ("wait_timeout", seconds.to_string())))
-            .collect()
+        settings.extend(self.native_types.then(|| ("native_types", "ON".to_owned())));
+        settings.extend(self.wait_timeout.map(|seconds| ("wait_timeout", seconds.to_string())));
+        settings.extend(further.iter().cloned());
+        settings
     }
 }

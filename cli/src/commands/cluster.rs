@@ -16,7 +16,7 @@ use super::certificates::Certificates;
 use super::console::CONSOLE_LINE;
 use super::flight::FLIGHT_LINE;
 use super::node::MYSQL_LINE;
-use crate::args::{ClusterCommand, SourceArgs};
+use crate::args::{ClusterCommand, Compatibility, SourceArgs};
 use crate::output::{self, text_table};
 use crate::{Error, Result};
 
@@ -30,6 +30,9 @@ const FIRST: &str = "coordinator1";
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct Record {
     secret: String,
+    /// The last `--compatibility` that was given.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    compatibility: Option<String>,
     nodes: Vec<Node>,
 }
 
@@ -68,6 +71,11 @@ impl Node {
 /// # Errors
 /// If a node does not start or does not end.
 pub fn run(command: &ClusterCommand) -> Result<()> {
+    run_with_preset(command, None)
+}
+
+/// As [`run`], with `--compatibility`.
+pub(crate) fn run_with_preset(command: &ClusterCommand, preset: Option<Compatibility>) -> Result<()> {
     match command {
         ClusterCommand::Start { dir, coordinators, leaves, tls, threads, files, sources } => {
             fs::create_dir_all(dir).map_err(Error::file(dir))?;
@@ -75,7 +83,8 @@ pub fn run(command: &ClusterCommand) -> Result<()> {
             if *tls && !Record::path(&folder).exists() {
                 Certificates::make(&folder)?;
             }
-            let (record, has_users) = start(&folder, (*coordinators, *leaves), *threads, &access_arguments(files, sources)?)?;
+            let access = access_arguments(files, sources)?;
+            let (record, has_users) = start(&folder, (*coordinators, *leaves), *threads, &access, preset)?;
             writeln!(std::io::stdout(), "{} runs in {}; {}", record.describe(), dir.display(), record.entry(&folder, has_users))?;
             Ok(())
         }
@@ -120,7 +129,7 @@ impl Record {
         let node = |name: String| Node { name, address: None, mysql: None, console: None, flight: None, pid: None };
         let mut nodes: Vec<Node> = (1..=coordinators).map(|n| node(format!("coordinator{n}"))).collect();
         nodes.extend((1..=leaves).map(|n| node(format!("leaf{n}"))));
-        Ok(Record { secret: bytes.iter().map(|b| format!("{b:02x}")).collect(), nodes })
+        Ok(Record { secret: bytes.iter().map(|b| format!("{b:02x}")).collect(), compatibility: None, nodes })
     }
 
     fn coordinators(&self) -> impl Iterator<Item = &Node> {
@@ -192,15 +201,29 @@ fn access_arguments(files: &[PathBuf], sources: &SourceArgs) -> Result<Vec<OsStr
 }
 
 /// Starts what does not run; whether the cluster has users. `access`: arguments for all nodes.
-fn start(dir: &Path, (coordinators, leaves): (u32, u32), threads: Option<usize>, access: &[OsString]) -> Result<(Record, bool)> {
+fn start(
+    dir: &Path,
+    (coordinators, leaves): (u32, u32),
+    threads: Option<usize>,
+    access: &[OsString],
+    preset: Option<Compatibility>,
+) -> Result<(Record, bool)> {
     let new = !Record::path(dir).exists();
     let mut record = if new { Record::new(coordinators, leaves)? } else { Record::load(dir)? };
+    if let Some(name) = preset.map(Compatibility::name).filter(|name| record.compatibility.as_deref().unwrap_or("stoa") != *name)
+    {
+        record.compatibility = Some(name.to_owned());
+        if record.coordinators().any(|node| running(dir, node)) {
+            crate::errln!("warning: running coordinators keep their preset: run SET PERSIST compatibility = '{name}'");
+            record.store(dir)?;
+        }
+    }
     let count = record.leaves().count();
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     let threads = threads.unwrap_or_else(|| cores.div_ceil(count.max(1))).max(1);
     for at in 0..record.nodes.len() {
         if !running(dir, &record.nodes[at]) {
-            let started = start_node(dir, &record.nodes[at], &record.secret, threads, access);
+            let started = start_node(dir, &record.nodes[at], &record, threads, access);
             record.nodes[at] = started?;
             record.store(dir)?;
         }
@@ -223,7 +246,7 @@ fn run_statement(client: &Client, sql: &str) -> Result<()> {
 }
 
 /// Starts a node and waits until it listens.
-fn start_node(dir: &Path, node: &Node, secret: &str, threads: usize, access: &[OsString]) -> Result<Node> {
+fn start_node(dir: &Path, node: &Node, record: &Record, threads: usize, access: &[OsString]) -> Result<Node> {
     let program = std::env::current_exe()?;
     let log_path = dir.join(format!("{}.log", node.name));
     let log = File::create(&log_path).map_err(Error::file(&log_path))?;
@@ -233,6 +256,7 @@ fn start_node(dir: &Path, node: &Node, secret: &str, threads: usize, access: &[O
     command.arg("--data").arg(dir.join(&node.name)).arg("--listen").arg(node.address.as_deref().unwrap_or("127.0.0.1:0"));
     command.args(access);
     if node.is_coordinator() {
+        command.args(record.compatibility.iter().map(|name| format!("--compatibility={name}")));
         command.arg("--mysql-listen").arg(node.mysql.as_deref().unwrap_or("127.0.0.1:0"));
         let console = node.console.as_deref().and_then(|url| url.split('/').nth(2));
         command.arg("--http").arg(console.unwrap_or("127.0.0.1:0"));
@@ -241,7 +265,7 @@ fn start_node(dir: &Path, node: &Node, secret: &str, threads: usize, access: &[O
             command.arg("--flight").arg(flight.unwrap_or("127.0.0.1:0"));
         }
     }
-    command.env("STOA_SECRET", secret).env("STOA_THREADS", threads.to_string());
+    command.env("STOA_SECRET", &record.secret).env("STOA_THREADS", threads.to_string());
     if let Some(files) = Certificates::of(dir) {
         command.env("STOA_TLS_CA", files.ca).env("STOA_TLS_CERT", files.cert).env("STOA_TLS_KEY", files.key);
     }

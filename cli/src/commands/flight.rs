@@ -24,6 +24,11 @@ impl Flight {
         format!("{FLIGHT_LINE}{}://{}", self.scheme, self.listener.address())
     }
 
+    /// Changes the number of clients that it admits.
+    pub fn client_limit(&self) -> stoa_rpc::internal::ClientLimit {
+        self.listener.client_limit()
+    }
+
     /// Takes no more connections.
     pub fn close(&self) {
         self.listener.close();

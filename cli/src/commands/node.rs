@@ -5,10 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use stoa_coordinator::cluster::{Shared, Watch};
+use stoa_coordinator::internal::{current_settings, follow_settings};
 use stoa_coordinator::{
     ClusterAdmin, Coordinator, LeafTimeouts, Membership, MySqlBackend, Observer, Processes, Supervisor, WatermarkFile,
 };
-use stoa_engine::{RetryLimit, SessionDefaults};
+use stoa_engine::RetryLimit;
+use stoa_engine::internal::{GlobalSettings, announced_version};
 use stoa_exec::{Admission, AdmissionLimits, MemoryBudget, TemporarySpace};
 use stoa_leaf::{Leaf, Setup};
 use stoa_replication::internal::Periods;
@@ -21,9 +23,10 @@ use super::{console, flight};
 use crate::args::further::FurtherArgs;
 use crate::args::{CoordinatorArgs, LeafArgs, NodeArgs};
 use crate::engine::Setup as EngineSetup;
-use crate::hangup::renew_certificates;
+use crate::hangup::{Hangup, allow_lists};
 use crate::machine::Machine;
 use crate::operations::{Pages, Watched, log, recorder, signals, wind_down};
+use crate::settings::{self, LeafSettings};
 use crate::{Error, Result, scrubbing};
 
 /// Begins the line with the address for clients of the MySQL protocol.
@@ -99,9 +102,11 @@ impl NodeArgs {
         Limits { connections: self.connections, insecure: self.insecure }
     }
 
-    fn security(&self) -> Result<Security> {
+    fn security(&self, further: &FurtherArgs) -> Result<Security> {
         let files = TlsFiles { cert: self.tls_cert.clone(), key: self.tls_key.clone(), ca: self.tls_ca.clone() };
-        Ok(Security::new(self.secret.clone()).with(Tls::load(&files)?))
+        let security = Security::new(self.secret.clone()).with(Tls::load(&files)?);
+        security.set_secrets(self.secret.as_bytes(), further.additional_secret.as_bytes());
+        Ok(security)
     }
 
     fn leaf_silence(&self) -> Duration {
@@ -135,10 +140,15 @@ impl NodeArgs {
 /// # Errors
 /// If its directory cannot be opened or its address not be listened on.
 pub fn leaf(args: &LeafArgs) -> Result<()> {
+    leaf_with_defaults(args, &FurtherArgs::default())
+}
+
+/// As [`leaf`], with further options.
+pub(crate) fn leaf_with_defaults(args: &LeafArgs, further: &FurtherArgs) -> Result<()> {
     log(&args.node)?;
     let handle = recorder()?;
-    let security = args.node.security()?;
-    renew_certificates(&security.tls)?;
+    let security = args.node.security(further)?;
+    let hangup = Hangup::block()?;
     let signal = signals()?;
     let defaults = EngineSetup::from_env();
     let (memory_limit, query_memory) = args.node.memory(defaults.memory_limit);
@@ -162,6 +172,17 @@ pub fn leaf(args: &LeafArgs) -> Result<()> {
     let _scrubbed = scrubbing::start(&args.scrub, leaf.clone(), leaf.integrity())?;
     let admission = leaf.admission().clone();
     args.node.limit_temporary(admission.memory());
+    let global = Arc::new(GlobalSettings::default());
+    settings::configure(&global, &further.origin, args.node.log_level, allow_lists(&args.files, &args.sources));
+    global.register_admission(&admission, query_memory);
+    leaf.follow_settings(Box::new(LeafSettings(global.clone())));
+    let reloaded = Arc::downgrade(&leaf);
+    hangup.serve(&security, &further.origin, move |lists, origin| {
+        if let Some(leaf) = reloaded.upgrade() {
+            leaf.set_allow_lists(lists.files.clone(), lists.sources.clone());
+        }
+        settings::reload(&global, lists, origin);
+    })?;
     let listener = serve_leaf(&io, &args.node.listen, &security, args.node.limits(), leaf.clone())?;
     leaf.announce(listener.address(), PeerPool::new(io.clone(), security.clone()))?;
     let machine = Machine::watch(&args.node.data)?;
@@ -196,15 +217,18 @@ pub fn coordinator(args: &CoordinatorArgs) -> Result<()> {
 pub(crate) fn coordinator_with_defaults(args: &CoordinatorArgs, further: &FurtherArgs) -> Result<()> {
     log(&args.node)?;
     let handle = recorder()?;
-    let security = args.node.security()?;
-    renew_certificates(&security.tls)?;
+    let security = args.node.security(further)?;
+    let hangup = Hangup::block()?;
     let signal = signals()?;
     let io = Io::start("stoa-io")?;
     let peers = Arc::new(PeerPool::new(Io::start("stoa-peers")?, security.clone()));
     let membership = Arc::new(Membership::open(&args.node.data, peers, further.latency.raft())?);
     let processes = Arc::new(Processes::default());
-    let shared = shared(args, &further.sessions, &security, &membership, &processes)?;
-    let admission = shared.admission.clone();
+    let shared = shared(args, &security, &membership, &processes)?;
+    let global = configure_coordinator(args, further, &shared)?;
+    let reloaded = global.clone();
+    hangup.serve(&security, &further.origin, move |lists, origin| settings::reload(&reloaded, lists, origin))?;
+    let (admission, admin) = (shared.admission.clone(), shared.admin.clone());
     let _transactions = Watch::start(&shared)?;
     let _watermarks = WatermarkFile::open(&shared, &args.node.data)?;
     let _supervisor = supervise(args, further, &security, &shared)?;
@@ -223,10 +247,19 @@ pub(crate) fn coordinator_with_defaults(args: &CoordinatorArgs, further: &Furthe
     }
     let (machine, node) = (Machine::watch(&args.node.data)?, Arc::new(Watching(service.clone(), observer)));
     let _watched = Pages { handle, admission, machine: machine.clone(), node }.serve(&io, &args.node)?;
-    let mysql =
-        args.mysql_listen.as_ref().map(|address| serve_clients(args, address, &security, &service, &processes)).transpose()?;
+    let mysql = args
+        .mysql_listen
+        .as_ref()
+        .map(|address| serve_clients(args, address, &security, (&service, admin), &processes))
+        .transpose()?;
     let console = args.http.as_ref().map(|address| serve_console(args, address, &security, &service)).transpose()?;
     let flight = serve_flight(args, &security, &service)?;
+    let ports = mysql.iter().map(|(_, mysql)| mysql).chain([&listener]).map(Listener::client_limit);
+    settings::limit_clients(
+        &global,
+        args.node.connections,
+        ports.chain(flight.iter().map(flight::Flight::client_limit)).collect(),
+    );
     announce("coordinator", &listener)?;
     if membership.number().is_none() {
         let way_out = format!("run ADD AGGREGATOR '{address}' on a cluster member, or restart with --join or --bootstrap");
@@ -242,6 +275,16 @@ pub(crate) fn coordinator_with_defaults(args: &CoordinatorArgs, further: &Furthe
     ended("coordinator")
 }
 
+/// Adds the options to the coordinator's settings, which follow the catalog from now on.
+fn configure_coordinator(args: &CoordinatorArgs, further: &FurtherArgs, shared: &Shared) -> Result<Arc<GlobalSettings>> {
+    let global = current_settings(&shared.admin);
+    global.configure(args.sessions.settings(&further.sessions));
+    settings::configure(global, &further.origin, args.node.log_level, allow_lists(&args.files, &args.sources));
+    global.register_admission(&shared.admission, shared.query_memory);
+    follow_settings(&shared.admin)?;
+    Ok(global.clone())
+}
+
 fn supervise(args: &CoordinatorArgs, further: &FurtherArgs, security: &Security, shared: &Shared) -> Result<Supervisor> {
     let io = Io::start("stoa-heartbeats")?;
     let heartbeats = LeafPool::new(io.clone(), security.clone()).with_silence(Periods::current().heartbeat_timeout);
@@ -251,7 +294,6 @@ fn supervise(args: &CoordinatorArgs, further: &FurtherArgs, security: &Security,
 
 fn shared(
     args: &CoordinatorArgs,
-    further: &SessionDefaults,
     security: &Security,
     membership: &Arc<Membership>,
     processes: &Arc<Processes>,
@@ -269,8 +311,7 @@ fn shared(
             ClusterAdmin::new(membership.clone(), leaves.clone(), processes.clone())
                 .with_drop_retention(args.drop_retention)
                 .with_ttl(args.ttl.into())
-                .with_pipeline_sources(args.sources.allowed())
-                .with_session_defaults(args.sessions.defaults(further)),
+                .with_pipeline_sources(args.sources.allowed()),
         ),
         leaves,
         settings: defaults.settings,
@@ -295,12 +336,13 @@ fn serve_clients(
     args: &CoordinatorArgs,
     address: &str,
     security: &Security,
-    service: &Coordinator,
+    (service, admin): (&Coordinator, Arc<ClusterAdmin>),
     processes: &Processes,
 ) -> Result<(Io, Listener)> {
     let secret = &args.node.secret;
-    let server = Server::new(Arc::new(MySqlBackend::new(service.clone(), secret)), processes.connections().clone())
-        .with_version_of(&args.sessions.defaults(&SessionDefaults::default()));
+    let server =
+        Server::new(Arc::new(MySqlBackend::with_security(service.clone(), security.clone())), processes.connections().clone())
+            .with_version_from(move || announced_version(current_settings(&admin)));
     let io = Io::start("stoa-mysql")?;
     let listener = serve_mysql(&io, address, security, args.node.limits(), !secret.is_empty(), Arc::new(server))?;
     let address = listener.address();
@@ -312,7 +354,7 @@ fn serve_clients(
 /// Serves the console. It lives as long as both are kept.
 fn serve_console(args: &CoordinatorArgs, address: &str, security: &Security, service: &Coordinator) -> Result<(Io, Listener)> {
     let secret = &args.node.secret;
-    let backend = Arc::new(MySqlBackend::new(service.clone(), secret));
+    let backend = Arc::new(MySqlBackend::with_security(service.clone(), security.clone()));
     let (io, listener, line) = console::serve(Some(address), security, &args.node.limits(), !secret.is_empty(), backend)?;
     writeln!(std::io::stdout(), "{line}")?;
     Ok((io, listener))
@@ -321,7 +363,7 @@ fn serve_console(args: &CoordinatorArgs, address: &str, security: &Security, ser
 /// Serves clients of Arrow Flight SQL, if the arguments have an address for them.
 fn serve_flight(args: &CoordinatorArgs, security: &Security, service: &Coordinator) -> Result<Option<flight::Flight>> {
     let (Some(address), secret) = (&args.flight, &args.node.secret) else { return Ok(None) };
-    let backend = Arc::new(MySqlBackend::new(service.clone(), secret));
+    let backend = Arc::new(MySqlBackend::with_security(service.clone(), security.clone()));
     let flight = flight::serve(Some(address), security, &args.node.limits(), !secret.is_empty(), backend)?;
     flight.iter().try_for_each(|flight| writeln!(std::io::stdout(), "{}", flight.line()))?;
     Ok(flight)

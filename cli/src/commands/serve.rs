@@ -4,38 +4,40 @@ use std::io::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 
-use stoa_engine::{Embedded, SessionDefaults};
+use stoa_engine::Embedded;
+use stoa_engine::internal::announced_version;
 use stoa_exec::AdmissionLimits;
 use stoa_rpc::{Io, Limits, Security, Tls, TlsFiles, serve_mysql};
 use stoa_server::{Connections, Directory, Server, Sharing};
 
 use super::{console, flight};
 use crate::args::ServeArgs;
+use crate::args::further::FurtherArgs;
 use crate::engine::Engine;
-use crate::hangup::renew_certificates;
+use crate::hangup::{Hangup, allow_lists};
 use crate::machine::Machine;
 use crate::operations::{log_at, recorder, signals, wind_down};
 use crate::samples::{self, ServedDirectory};
-use crate::{Error, Result, scrubbing};
+use crate::{Error, Result, scrubbing, settings};
 
 /// Runs the command.
 ///
 /// # Errors
 /// If the data directory cannot be opened or the address not be listened on.
 pub fn run(args: &ServeArgs) -> Result<()> {
-    run_with_defaults(args, &SessionDefaults::default())
+    run_with_defaults(args, &FurtherArgs::default())
 }
 
-/// As [`run`], with further session defaults.
+/// As [`run`], with further options.
 ///
 /// # Errors
 /// As [`run`].
-pub(crate) fn run_with_defaults(args: &ServeArgs, further: &SessionDefaults) -> Result<()> {
+pub(crate) fn run_with_defaults(args: &ServeArgs, further: &FurtherArgs) -> Result<()> {
     run_then(args, further, &|_, _| Ok(()))
 }
 
 /// As [`run`], and calls `ready` with the URL of the console once all ports are open.
-pub(super) fn run_then(args: &ServeArgs, further: &SessionDefaults, ready: &dyn Fn(&Engine, &str) -> Result<()>) -> Result<()> {
+pub(super) fn run_then(args: &ServeArgs, further: &FurtherArgs, ready: &dyn Fn(&Engine, &str) -> Result<()>) -> Result<()> {
     if !args.engine.connect.is_empty() {
         let what = "stoa serve requires a data directory: in a cluster, clients connect to the coordinators";
         return Err(Error::Invalid(what.into()));
@@ -43,12 +45,13 @@ pub(super) fn run_then(args: &ServeArgs, further: &SessionDefaults, ready: &dyn 
     log_at(args.log_level, args.log_format)?;
     let files = TlsFiles { cert: args.tls_cert.clone(), key: args.tls_key.clone(), ca: None };
     let security = Security::default().with(Tls::load(&files)?);
-    renew_certificates(&security.tls)?;
+    let hangup = Hangup::block()?;
     let signal = signals()?;
     let handle = recorder()?;
-    let defaults = args.sessions.defaults(further);
-    let configure = |store| with_limits(store, args).with_session_defaults(defaults.clone());
-    let engine = Engine::open_with(&args.engine, args.engine.ttl.into(), configure)?;
+    let engine = Engine::open_with(&args.engine, args.engine.ttl.into(), |store| configured(store, args, further))?;
+    let global = engine.store().global_settings();
+    let (reloaded, announced) = (global.clone(), global.clone());
+    hangup.serve(&security, &further.origin, move |lists, origin| settings::reload(&reloaded, lists, origin))?;
     let (machine, store) = (Machine::watch(engine.directory())?, engine.store().clone());
     let measured = Arc::new(ServedDirectory { handle, machine, store });
     samples::take(&measured)?;
@@ -62,12 +65,15 @@ pub(super) fn run_then(args: &ServeArgs, further: &SessionDefaults, ready: &dyn 
     let password = &args.engine.password;
     let backend = Arc::new(Directory::new(engine.store().clone(), password).with_files_below(&args.files));
     let limits = Limits { connections: args.connections, insecure: args.insecure };
-    let server = Arc::new(Server::new(backend.clone(), connections.clone()).with_version_of(&defaults));
+    let server =
+        Arc::new(Server::new(backend.clone(), connections.clone()).with_version_from(move || announced_version(&announced)));
     let guarded = !password.is_empty();
     let listener = serve_mysql(&io, &args.mysql_listen, &security, limits.clone(), guarded, server)?;
     let (_console_io, console, console_line) =
         console::serve(args.http.as_deref(), &security, &limits, guarded, backend.clone())?;
     let flight = flight::serve(args.flight.as_deref(), &security, &limits, guarded, backend)?;
+    let ports = flight.iter().map(flight::Flight::client_limit).chain([listener.client_limit()]);
+    settings::limit_clients(global, args.connections, ports.collect());
     // Stoa's own programs that find the directory in use go on through this port.
     let mut own = Sharing::start(&io, engine.store().clone(), engine.directory())?;
     let pipelines = engine.store().run_pipelines()?;
@@ -95,7 +101,9 @@ pub(super) fn run_then(args: &ServeArgs, further: &SessionDefaults, ready: &dyn 
     writeln!(out, "the server is shutting down").map_err(Error::from)
 }
 
-fn with_limits(store: Embedded, args: &ServeArgs) -> Embedded {
+fn configured(store: Embedded, args: &ServeArgs, further: &FurtherArgs) -> Embedded {
+    store.global_settings().configure(args.sessions.settings(&further.sessions));
+    settings::configure(store.global_settings(), &further.origin, args.log_level, allow_lists(&args.files, &args.sources));
     let queue_timeout = Duration::from_secs_f64(args.queue_timeout);
     let queries = AdmissionLimits { running: args.queries, waiting: args.queue, queue_timeout };
     let store = store.with_source_access(stoa_engine::SourceAccess::only(args.files.clone().into(), args.sources.allowed()));

@@ -118,6 +118,7 @@ mod s3;
 mod scheduling;
 mod serve;
 mod sessions;
+mod settings;
 mod shared_syncs;
 mod simulation;
 mod slow_nodes;

@@ -223,7 +223,17 @@ impl Node {
 
     /// Starts the node of a command.
     pub fn of(cluster: &Cluster, mut command: Command, log: &Path) -> Node {
-        command.env("STOA_SECRET", cluster.secret()).stdout(Stdio::piped()).stderr(fs::File::create(log).unwrap());
+        command.env("STOA_SECRET", cluster.secret());
+        Node::spawn(command, log)
+    }
+
+    pub fn hang_up(&self) {
+        assert!(Command::new("kill").args(["-HUP", &self.process.id().to_string()]).status().unwrap().success());
+    }
+
+    /// Starts a node that brings its own secret.
+    pub fn spawn(mut command: Command, log: &Path) -> Node {
+        command.stdout(Stdio::piped()).stderr(fs::File::create(log).unwrap());
         let mut process = command.spawn().unwrap();
         let mut line = String::new();
         BufReader::new(process.stdout.take().unwrap()).read_line(&mut line).unwrap();

@@ -14,7 +14,7 @@ use crate::nodes::text;
 pub struct Server {
     child: Child,
     output: BufReader<ChildStdout>,
-    address: String,
+    pub address: String,
 }
 
 fn serve(data: &Path) -> Server {
@@ -31,6 +31,10 @@ pub fn start(command: &mut Command, data: &Path) -> Server {
 }
 
 impl Server {
+    pub fn hang_up(&self) {
+        assert!(Command::new("kill").args(["-HUP", &self.child.id().to_string()]).status().unwrap().success());
+    }
+
     #[cfg(target_os = "linux")]
     pub fn heap_kib(&self) -> usize {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.child.id())).unwrap();

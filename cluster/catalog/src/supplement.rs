@@ -58,13 +58,21 @@ impl Supplement {
     /// # Errors
     /// If it is malformed.
     pub fn decode_copy(bytes: &[u8]) -> serde_json::Result<Supplement> {
+        Supplement::last_in(bytes).map(Option::unwrap_or_default)
+    }
+
+    /// The last supplement in a part of a copy. A delta has one only if it has changed.
+    ///
+    /// # Errors
+    /// If it is malformed.
+    pub fn last_in(bytes: &[u8]) -> serde_json::Result<Option<Supplement>> {
         /// Read in a pass of its own, because `flatten` cannot read the catalog's integer keys.
         #[derive(Deserialize)]
         struct Extension {
             supplement: Option<Supplement>,
         }
         let mut values = serde_json::Deserializer::from_slice(bytes).into_iter::<Extension>();
-        values.try_fold(Supplement::default(), |last, value| Ok(value?.supplement.unwrap_or(last)))
+        values.try_fold(None, |last, value| Ok(value?.supplement.or(last)))
     }
 }
 

@@ -56,6 +56,7 @@ mod replication;
 mod resolution;
 mod routes;
 mod runner;
+mod settings;
 mod state_file;
 mod steps;
 mod tables;
@@ -100,6 +101,12 @@ pub use replication::{
 use replication::{Pace, Receiving, Renewals, ReplicaSender};
 use runner::Runner;
 
+/// Items for the other crates of the workspace. They are not part of the Rust API.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::settings::SettingsFollower;
+}
+
 /// How a leaf is set up.
 #[derive(Clone, Debug)]
 pub struct Setup {
@@ -137,6 +144,7 @@ pub struct Leaf {
     clock: Arc<ReadClock>,
     latency: Arc<latency::Latency>,
     kept: Arc<CatalogBackup>,
+    follower: Mutex<Option<Box<dyn settings::SettingsFollower>>>,
     /// Locked as long as the leaf lives.
     _lock: File,
 }
@@ -179,6 +187,7 @@ impl Leaf {
             clock,
             latency: latency::Latency::new(directory, storage.fsync),
             kept,
+            follower: Mutex::default(),
             _lock: lock,
         })
     }
@@ -374,6 +383,10 @@ impl LeafService for Leaf {
         listing::storage(&self.databases, request)
     }
 
+    fn settings(&self) -> Result<Vec<u8>> {
+        Ok(self.follower.lock().as_ref().map(|follower| follower.report()).unwrap_or_default())
+    }
+
     fn metrics(&self, names: &[String]) -> Result<Vec<u8>> {
         listing::metrics(names)
     }
@@ -391,7 +404,7 @@ impl LeafService for Leaf {
     }
 
     fn has_files(&self, share: &[u8]) -> Result<bool> {
-        Ok(files::has_files(share, self.runner.files()))
+        Ok(files::has_files(share, &self.runner.files()))
     }
 
     fn heartbeat(&self, orders: &Arc<Orders>) -> Result<Report> {
@@ -461,7 +474,7 @@ impl LeafService for Leaf {
 
     fn store_catalog(&self, update: CatalogUpdate) -> Result<CatalogReply> {
         let ordered = self.heard.lock().version;
-        self.kept.store(&update, self.identity.local().identity.cluster, ordered)
+        self.store_and_follow(&update, self.identity.local().identity.cluster, ordered)
     }
 
     fn dropped_holdings(&self) -> Result<Holdings> {

@@ -49,6 +49,8 @@ pub(crate) struct Runner {
     pub blocked_calls: AtomicUsize,
     /// Transactions that are waiting for a lock without a thread.
     lock_waiters: AtomicUsize,
+    /// Replaces `setup.files`.
+    pub files: Mutex<Arc<[PathBuf]>>,
     pub pipeline_sources: Mutex<Arc<[AllowedSource]>>,
 }
 
@@ -64,6 +66,7 @@ impl Runner {
         let (queries, transactions, changes_reference) = (Mutex::default(), Mutex::default(), AtomicBool::new(false));
         let peers = Arc::new(peers);
         Ok(Runner {
+            files: Mutex::new(setup.files.clone()),
             setup,
             peers,
             admission,
@@ -101,7 +104,7 @@ impl Runner {
         }
         let (permit, memory) = (permit?, self.admission.query_memory(&cancel, self.setup.query_memory));
         let context = QueryContext { settings: self.setup.settings.clone(), cancel, memory };
-        let (workers, peers, files) = (self.workers(), self.peers.clone(), self.setup.files.clone());
+        let (workers, peers, files) = (self.workers(), self.peers.clone(), self.files());
         let query = Arc::new(Query::new(setup, tables, context, permit, workers, peers, files).feeding(&self.writes));
         let mut queries = self.queries.lock();
         queries.retain(|_, query| query.strong_count() > 0);
@@ -182,7 +185,7 @@ impl Runner {
 
     /// The memory of one transaction.
     pub fn memory(&self) -> Arc<MemoryBudget> {
-        self.admission.memory().part(self.setup.query_memory)
+        self.admission.memory().part(self.admission.query_limit(self.setup.query_memory))
     }
 
     /// The size of inserted rows above which a transaction spills them. Older coordinators keep row addresses across inserts, so
@@ -191,17 +194,18 @@ impl Runner {
         if self.peers.feature_level() < stoa_rpc::replication::FeatureLevel::V1 {
             return usize::MAX;
         }
-        stoa_exec::write::spill_threshold(self.setup.query_memory.min(self.setup.memory_limit), &self.setup.settings)
+        let limit = self.admission.query_limit(self.setup.query_memory);
+        stoa_exec::write::spill_threshold(limit.min(self.setup.memory_limit), &self.setup.settings)
     }
 
     /// Folders whose files queries may read.
-    pub fn files(&self) -> &[PathBuf] {
-        &self.setup.files
+    pub fn files(&self) -> Arc<[PathBuf]> {
+        self.files.lock().clone()
     }
 
     /// The sources that pipelines may read on this leaf.
     pub fn source_access(&self) -> SourceAccess {
-        SourceAccess::only(self.setup.files.clone(), self.pipeline_sources.lock().clone())
+        SourceAccess::only(self.files(), self.pipeline_sources.lock().clone())
     }
 
     pub fn cancel_all(&self) {

@@ -13,6 +13,7 @@ use std::net::IpAddr;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::{Context, Poll, Waker};
 
 use stoa_error::count;
@@ -100,9 +101,20 @@ fn another_secret() -> Failure {
     Failure::new(FailureKind::Denied, "incorrect cluster secret")
 }
 
+/// The number of clients that a port admits. Clones share it.
+#[derive(Clone, Debug)]
+pub struct ClientLimit(Arc<AtomicUsize>);
+
+impl ClientLimit {
+    /// Clients beyond a lower limit stay connected.
+    pub fn set(&self, clients: usize) {
+        self.0.store(clients, Ordering::Relaxed);
+    }
+}
+
 /// The connections of a port.
 pub(crate) struct ConnectionLimits {
-    most: usize,
+    pub most: ClientLimit,
     admitted: Cell<usize>,
     most_unauthenticated: usize,
     unauthenticated: RefCell<VecDeque<Unauthenticated>>,
@@ -118,6 +130,7 @@ impl ConnectionLimits {
     pub fn new(most: usize, most_unauthenticated: usize) -> Rc<ConnectionLimits> {
         // The metric is there before it counts.
         metrics::counter!("stoa_connections_refused_total").increment(0);
+        let most = ClientLimit(Arc::new(most.into()));
         Rc::new(ConnectionLimits { most, admitted: Cell::default(), most_unauthenticated, unauthenticated: RefCell::default() })
     }
 
@@ -141,6 +154,7 @@ impl ConnectionLimits {
             evicted,
             state: Cell::new(State::Unauthenticated),
             tried: Cell::default(),
+            is_counted: Cell::default(),
             reader: RefCell::default(),
             allowance: Allowance::new(UNAUTHENTICATED_CALLS),
         })
@@ -158,6 +172,8 @@ pub(crate) struct ConnectionSlot {
     evicted: Rc<Notify>,
     state: Cell<State>,
     tried: Cell<bool>,
+    /// It counts toward the limit. Peers do not, or a low limit would keep out every client.
+    is_counted: Cell<bool>,
     /// Wakes the reader, which pauses until the connection is admitted.
     reader: RefCell<Option<Waker>>,
     allowance: Arc<Allowance>,
@@ -205,15 +221,16 @@ impl ConnectionSlot {
         if self.is_admitted() {
             return Ok(());
         }
-        let ConnectionLimits { most, admitted, .. } = &*self.limits;
-        if role != Role::Peer && admitted.get() >= *most {
+        let (most, admitted) = (self.limits.most.0.load(Ordering::Relaxed), &self.limits.admitted);
+        if role != Role::Peer && admitted.get() >= most {
             metrics::counter!("stoa_connections_refused_total").increment(1);
             tracing::warn!(limit = most, "connection refused: too many connections");
             let what = format!("too many connections: this node allows {} (--connections)", count(most, "connection"));
             return Err(Failure::new(FailureKind::Retryable, what));
         }
         self.authenticated();
-        admitted.set(admitted.get() + 1);
+        self.is_counted.set(role != Role::Peer);
+        admitted.set(admitted.get() + usize::from(self.is_counted.get()));
         self.state.set(State::Admitted);
         self.allowance.raise(if role == Role::Client { CLIENT_CALLS } else { NODE_CALLS });
         if let Some(reader) = self.reader.take() {
@@ -228,7 +245,7 @@ impl Drop for ConnectionSlot {
         match self.state.get() {
             State::Unauthenticated => self.limits.remove(&self.evicted),
             State::Authenticated => {}
-            State::Admitted => self.limits.admitted.set(self.limits.admitted.get() - 1),
+            State::Admitted => self.limits.admitted.set(self.limits.admitted.get() - usize::from(self.is_counted.get())),
         }
     }
 }
@@ -310,6 +327,16 @@ mod tests {
     }
 
     #[test]
+    fn clones_follow_a_rotation() {
+        let security = Security::new("old");
+        let clone = security.clone();
+        security.set_secrets(b"new", b"old");
+        assert!(clone.is(b"old") && clone.is(b"new") && clone.current_secret() == b"new");
+        security.set_secrets(b"new", b"");
+        assert!(clone.is(b"new") && !clone.is(b"old") && !clone.is(b""));
+    }
+
+    #[test]
     fn without_the_secret_there_is_one_try() {
         let (hello, handshake) = (Hello::new(b""), handshake());
         assert_eq!(handshake.check_client(&hello), Ok(false));
@@ -356,7 +383,8 @@ mod tests {
             "{refused}"
         );
         slots[3].admit(Role::Peer).unwrap();
-        slots.drain(..2);
+        slots.remove(0);
+        slots.swap(0, 1);
         slots[0].admit(Role::Client).unwrap();
     }
 }

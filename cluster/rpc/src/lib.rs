@@ -51,6 +51,7 @@ mod web;
 /// Items that Stoa's other crates need, and that carry no promise of compatibility.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::admission::ClientLimit;
     pub use crate::leaf::client::LOOKUP_TIME;
     pub use crate::leaf::stale::PurgedDatabase;
     pub use crate::peer::ddl::{DdlChange, DdlOutcome, DdlReply, DdlRequest, DdlStep, LeaseGrant};

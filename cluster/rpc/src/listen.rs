@@ -13,7 +13,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio_util::compat::{TokioAsyncReadCompatExt, TokioAsyncWriteCompatExt};
 
-use crate::admission::{ConnectionLimits, ConnectionSlot, Handshake, LimitedReader};
+use crate::admission::{ClientLimit, ConnectionLimits, ConnectionSlot, Handshake, LimitedReader};
 use crate::connection::reader_options;
 use crate::direct::channel::MAGIC;
 use crate::direct::server::ChannelPort;
@@ -67,9 +67,17 @@ pub struct Listener {
     /// True once no more connections are taken.
     closed: watch::Sender<bool>,
     calls: Calls,
+    limit: ClientLimit,
 }
 
 impl Listener {
+    /// Changes [`Limits::connections`] while the port is served.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn client_limit(&self) -> ClientLimit {
+        self.limit.clone()
+    }
+
     /// Counts these calls.
     pub(crate) fn with_calls(self, calls: Calls) -> Listener {
         Listener { calls, ..self }
@@ -146,10 +154,13 @@ pub(crate) fn accept_on<F: Future<Output = ()> + 'static>(
     let listener = io.call(move || async move {
         let listener = TcpListener::bind(&addresses[..]).await.map_err(|e| Failure::new(FailureKind::Fatal, e.to_string()))?;
         let address = listener.local_addr().map_err(|e| Failure::new(FailureKind::Fatal, e.to_string()))?;
-        tokio::task::spawn_local(accept(listener, ConnectionLimits::new(limits.connections, unauthenticated), serve, watching));
-        Ok(address)
+        let limits = ConnectionLimits::new(limits.connections, unauthenticated);
+        let limit = limits.most.clone();
+        tokio::task::spawn_local(accept(listener, limits, serve, watching));
+        Ok((address, limit))
     });
-    Ok(Listener { address: listener.map_err(|e| fail(&e))?, closed, calls: Calls::default() })
+    let (address, limit) = listener.map_err(|e| fail(&e))?;
+    Ok(Listener { address, closed, calls: Calls::default(), limit })
 }
 
 async fn accept<F: Future<Output = ()> + 'static>(

@@ -44,8 +44,27 @@ impl Security {
     /// Compares secrets in constant time.
     #[must_use]
     pub fn is(&self, other: &[u8]) -> bool {
-        let differ = self.secret.iter().zip(other).fold(0, |sum, (a, b)| sum | (a ^ b));
-        self.secret.len() == other.len() && differ == 0
+        let equals = |secret: &[u8]| {
+            let differ = secret.iter().zip(other).fold(0, |sum, (a, b)| sum | (a ^ b));
+            secret.len() == other.len() && differ == 0
+        };
+        match &*self.tls.0.secrets.read() {
+            Some(Secrets { current, additional }) => equals(current) | (equals(additional) & !additional.is_empty()),
+            None => equals(&self.secret),
+        }
+    }
+
+    /// Replaces the secret for the new connections of all clones. They present `current`, and also accept `additional` unless it is empty.
+    #[doc(hidden)]
+    pub fn set_secrets(&self, current: &[u8], additional: &[u8]) {
+        *self.tls.0.secrets.write() = Some(Secrets { current: current.to_vec(), additional: additional.to_vec() });
+    }
+
+    /// The secret that new connections present.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn current_secret(&self) -> Vec<u8> {
+        self.tls.0.secrets.read().as_ref().map_or(&self.secret, |secrets| &secrets.current).clone()
     }
 
     /// What a port that others can reach would lack; `None` if nothing.
@@ -61,12 +80,20 @@ impl Security {
 
 /// Encryption of connections. Clones share the certificates that were read last.
 #[derive(Clone, Default)]
-pub struct Tls(Arc<Certificates>);
+pub struct Tls(Arc<Credentials>);
 
+/// What a node can reload.
 #[derive(Default)]
-struct Certificates {
+struct Credentials {
     files: TlsFiles,
     read: RwLock<Configs>,
+    /// They replace [`Security::secret`], which its clones do not share.
+    secrets: RwLock<Option<Secrets>>,
+}
+
+struct Secrets {
+    current: Vec<u8>,
+    additional: Vec<u8>,
 }
 
 /// What connections are made with.
@@ -107,7 +134,7 @@ impl Tls {
     /// # Errors
     /// If a file cannot be read or does not hold what it should, or a certificate comes without its key.
     pub fn load(files: &TlsFiles) -> Result<Tls> {
-        Ok(Tls(Arc::new(Certificates { files: files.clone(), read: RwLock::new(read(files)?) })))
+        Ok(Tls(Arc::new(Credentials { files: files.clone(), read: RwLock::new(read(files)?), secrets: RwLock::default() })))
     }
 
     /// Reads the same files again. Connections that are made from then on go by them; those that stand go on.

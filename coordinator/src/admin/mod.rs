@@ -21,6 +21,7 @@ mod recover;
 mod redundancy;
 mod reference;
 mod restore;
+pub(crate) mod settings;
 mod show;
 mod split;
 pub(crate) mod stale_reference;
@@ -63,6 +64,7 @@ pub struct ClusterAdmin {
     /// How long dropped tables and databases are kept.
     pub(crate) drop_retention: Duration,
     pub(crate) session_defaults: SessionDefaults,
+    pub(crate) settings: settings::CoordinatorSettings,
     pub(crate) pipeline_sources: Arc<[stoa_engine::AllowedSource]>,
     pub(crate) ttl: stoa_engine::TtlOptions,
     supervision: Supervision,
@@ -104,6 +106,7 @@ impl ClusterAdmin {
             partitions_per_leaf: cores,
             drop_retention: stoa_engine::DEFAULT_DROP_RETENTION,
             session_defaults: SessionDefaults::default(),
+            settings: settings::CoordinatorSettings::default(),
             pipeline_sources: Arc::default(),
             ttl: stoa_engine::TtlOptions::default(),
             supervision: Supervision::default(),
@@ -223,11 +226,6 @@ impl ClusterAdmin {
         Ok((stored, claims))
     }
 
-    /// Whether a database is being made: on the leaves it may be there already.
-    fn is_claimed(&self, database: &str) -> bool {
-        self.making.lock().contains(&(database.to_lowercase(), String::new()))
-    }
-
     /// Makes a database; without partitions or copies, 0, it has those that are usual.
     fn create_database(
         &self,
@@ -268,7 +266,7 @@ impl ClusterAdmin {
         }
         self.membership.change(&command)?;
         self.order(&placed.leaves)?;
-        self.wait_for_replicas(&key);
+        wait_for_replicas(self, &key);
         let (partitions, leaves) = (count(partitions, "partition"), count(placement.len(), "leaf"));
         let notice = if is_ignored { "; COLLATE is ignored until all nodes are upgraded" } else { "" };
         Ok(format!("database {name} created: {partitions} on {leaves}, redundancy {redundancy}{notice}"))
@@ -291,15 +289,6 @@ impl ClusterAdmin {
             }
         }
         Ok(())
-    }
-
-    /// Waits, for a while, until every partition of a new database has its replica.
-    fn wait_for_replicas(&self, database: &str) {
-        let until = Instant::now() + REPLICAS;
-        let behind = |p: &stoa_catalog::Partition| !p.copies.spares.is_empty();
-        while Instant::now() < until && self.catalog().databases.get(database).is_some_and(|d| d.partitions.iter().any(behind)) {
-            std::thread::sleep(Duration::from_millis(10));
-        }
     }
 
     /// A dropped database without contents is not worth keeping when its storage name or one of its leaves is needed.
@@ -383,6 +372,20 @@ pub(crate) struct Claim {
 impl Drop for Claim {
     fn drop(&mut self) {
         self.making.lock().remove(&self.name);
+    }
+}
+
+/// Whether a database is being made: on the leaves it may be there already.
+fn is_claimed(admin: &ClusterAdmin, database: &str) -> bool {
+    admin.making.lock().contains(&(database.to_lowercase(), String::new()))
+}
+
+/// Waits, for a while, until every partition of a new database has its replica.
+fn wait_for_replicas(admin: &ClusterAdmin, database: &str) {
+    let until = Instant::now() + REPLICAS;
+    let behind = |p: &stoa_catalog::Partition| !p.copies.spares.is_empty();
+    while Instant::now() < until && admin.catalog().databases.get(database).is_some_and(|d| d.partitions.iter().any(behind)) {
+        std::thread::sleep(Duration::from_millis(10));
     }
 }
 

@@ -305,7 +305,7 @@ impl ClusterAdmin {
                 let partition = database.and_then(|database| database.partitions.get(copy.ordinal as usize));
                 let assigned = partition.is_some_and(|p| p.copies.all().any(|other| other == id));
                 if assigned && copy.set_aside_from().is_none()
-                    || self.is_claimed(&copy.database)
+                    || super::is_claimed(self, &copy.database)
                     || self.catalog().is_split_target(name)
                     || database.is_none() && self.catalog().databases.contains_key(name)
                 {

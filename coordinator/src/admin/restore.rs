@@ -41,7 +41,7 @@ impl ClusterAdmin {
             }
         };
         self.order(&addresses)?;
-        self.wait_for_replicas(&stored.to_lowercase());
+        super::wait_for_replicas(self, &stored.to_lowercase());
         let kinds = planned.tables.values().map(|definition| definition.table().kind());
         let tables =
             kinds.filter(|kind| !matches!(kind, TableKind::Pipeline | TableKind::GlobalKey | TableKind::IngestKeys)).count();

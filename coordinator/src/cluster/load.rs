@@ -117,7 +117,7 @@ impl ClusterRows {
             Arc::new(ClusterTransaction::blind(database, shared, &cluster.client_transactions).holding(ticket).seen_from(home));
         let places = transaction.homes(&def)?;
         let form = if shared.admin.catalog().feature_level >= FeatureLevel::V1 { RowForm::Packed } else { RowForm::Canonical };
-        let memory = shared.query_memory.min(shared.admission.memory().limit());
+        let memory = shared.admission.query_limit(shared.query_memory).min(shared.admission.memory().limit());
         Ok(ClusterRows {
             database: name,
             summaries: shared.summaries.clone(),

@@ -150,7 +150,7 @@ impl ClusterStore for Cluster {
 
     fn file_folders(&self) -> Result<Arc<[PathBuf]>> {
         self.auth().check(Privilege::File, &Scope::Everywhere)?;
-        Ok(self.shared.files.clone())
+        Ok(self.allow_lists().files)
     }
 
     fn leaves_have_files(&self, share: &[u8]) -> bool {

@@ -33,6 +33,7 @@ mod resolution;
 mod routing;
 mod schema;
 pub(crate) mod sessions;
+mod settings;
 mod standby;
 mod statistics;
 mod storage;

@@ -19,6 +19,7 @@ use crate::admin::processes::REPLY_LIMIT;
 enum Request {
     List { with_holders: bool },
     Kill(Kill),
+    Settings,
 }
 
 fn checked<T>(result: serde_json::Result<T>) -> stoa_rpc::Result<T> {
@@ -30,10 +31,16 @@ fn ask<T: DeserializeOwned>(peer: &dyn PeerService, request: &Request) -> stoa_r
     peer.sessions(checked(serde_json::to_vec(request))?)?.map(|reply| checked(serde_json::from_slice(&reply))).transpose()
 }
 
+/// The global settings of another coordinator.
+pub(crate) fn ask_settings(peer: &dyn PeerService) -> stoa_rpc::Result<Option<Vec<stoa_engine::internal::SettingReport>>> {
+    ask(peer, &Request::Settings)
+}
+
 /// Answers [`PeerService::sessions`].
 pub(crate) fn serve(shared: &Shared, request: &[u8]) -> stoa_rpc::Result<Vec<u8>> {
     checked(match checked(serde_json::from_slice(request))? {
         Request::List { with_holders } => serde_json::to_vec(&Sessions::of(&Cluster::internal("", shared)).local(with_holders)),
+        Request::Settings => serde_json::to_vec(&crate::admin::settings::own_report(&shared.admin)),
         Request::Kill(kill) => serde_json::to_vec(&shared.history.sessions().kill(&kill, &CancelToken::default())),
     })
 }

@@ -9,7 +9,7 @@ use stoa_columnstore::internal::has_global_keys;
 use stoa_columnstore::{
     AlterTable, MergeStatus, SchemaChange, StorageRequest, Table, TableDef, TableKind, TableState, encode_definition,
 };
-use stoa_engine::internal::{Account, PlanTarget, StoreStatistics};
+use stoa_engine::internal::{Account, PlanTarget, SettingsStore, StoreStatistics};
 use stoa_engine::{
     ClusterStore, DdlLocks, FileTables, Granted, History, NodeRows, OneTable, Outcome, PlanBasis, Plans, RecycleBin, Result,
     RetryLimit, Rows, Sequences, SessionDefaults, Store, TableCheck, TableLocks, Transaction, existing,
@@ -446,12 +446,16 @@ impl Store for Cluster {
     }
 
     fn source_access(&self) -> stoa_engine::SourceAccess {
-        stoa_engine::SourceAccess::only(self.shared.files.clone(), self.shared.admin.pipeline_sources.clone())
+        let lists = self.allow_lists();
+        stoa_engine::SourceAccess::only(lists.files, lists.sources)
+    }
+
+    fn settings(&self) -> Option<&dyn SettingsStore> {
+        Some(self)
     }
 
     fn session_defaults(&self) -> SessionDefaults {
-        let is_client = self.user != crate::access::CLUSTER && !self.principal.is_forwarded();
-        if is_client { self.shared.admin.session_defaults.clone() } else { SessionDefaults::default() }
+        if self.has_session_defaults() { self.shared.admin.session_defaults.clone() } else { SessionDefaults::default() }
     }
 
     fn scans_bitmaps(&self) -> bool {

@@ -253,6 +253,11 @@ impl MemoryBudget {
         self.limit.load(Ordering::Relaxed)
     }
 
+    /// Bytes that are held beyond a lower limit stay, and further requests fail.
+    pub(crate) fn set_limit(&self, limit: usize) {
+        self.limit.store(limit, Ordering::Relaxed);
+    }
+
     /// The bytes that are held.
     #[must_use]
     pub fn used(&self) -> usize {

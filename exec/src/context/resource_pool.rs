@@ -2,7 +2,6 @@
 
 use std::collections::VecDeque;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
@@ -97,8 +96,8 @@ impl ResourcePool {
     /// Changes the limits, also for running statements.
     pub(crate) fn configure(&self, limits: PoolLimits, node_memory: usize) {
         let mut state = self.state.lock();
+        self.memory.set_limit(share(node_memory, limits.memory_percentage));
         if std::mem::replace(&mut state.limits, limits) != limits {
-            self.memory.limit.store(share(node_memory, limits.memory_percentage), Ordering::Relaxed);
             self.group.set_weight(limits.cpu_percentage.unwrap_or(DEFAULT_WEIGHT));
         }
     }

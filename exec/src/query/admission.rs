@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex, MutexGuard};
@@ -73,10 +73,15 @@ pub struct AdmissionLimits {
 /// Admits queries in the order of their arrival: as many as may run at once, and the next one only while the node has memory left.
 #[derive(Debug)]
 pub struct Admission {
-    limits: AdmissionLimits,
+    /// Taken after `state`.
+    limits: Mutex<AdmissionLimits>,
     memory: Arc<MemoryBudget>,
     /// The bytes that the percentages of resource pools refer to.
-    pool_memory: usize,
+    pool_memory: AtomicUsize,
+    /// The limit of `memory`, and `pool_memory`, at the start.
+    initial_memory: (usize, usize),
+    /// Replaces the limit per query that callers name, unless it is 0.
+    query_limit: AtomicUsize,
     pools: Mutex<BTreeMap<String, Arc<ResourcePool>>>,
     /// The queue of memory-intensive queries.
     intensive: ResourcePool,
@@ -184,18 +189,70 @@ impl Admission {
     #[must_use]
     pub fn with_pool_memory(limits: AdmissionLimits, memory: Arc<MemoryBudget>, pool_memory: usize) -> Arc<Admission> {
         memory.share_with_cache(pool_memory);
-        let intensive = ResourcePool::new("", memory.part(0));
-        let concurrency = u32::try_from((memory.limit() / WORKING_MEMORY).max(MIN_CONCURRENCY)).ok();
-        intensive.configure(PoolLimits { concurrency, ..PoolLimits::default() }, 0);
-        Arc::new(Admission {
-            intensive,
-            limits,
+        let admission = Admission {
+            intensive: ResourcePool::new("", memory.part(0)),
+            limits: Mutex::new(limits),
+            initial_memory: (memory.limit(), pool_memory),
             memory,
-            pool_memory,
+            pool_memory: pool_memory.into(),
+            query_limit: 0.into(),
             pools: Mutex::default(),
             state: Mutex::default(),
             changed: Condvar::new(),
-        })
+        };
+        admission.size_intensive_queue();
+        Arc::new(admission)
+    }
+
+    fn size_intensive_queue(&self) {
+        let concurrency = u32::try_from((self.memory.limit() / WORKING_MEMORY).max(MIN_CONCURRENCY)).ok();
+        self.intensive.configure(PoolLimits { concurrency, ..PoolLimits::default() }, 0);
+    }
+
+    /// The limits in effect.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn limits(&self) -> AdmissionLimits {
+        *self.limits.lock()
+    }
+
+    /// Changes the limits, also for the queries that wait.
+    #[doc(hidden)]
+    pub fn change_limits(&self, change: impl FnOnce(&mut AdmissionLimits)) {
+        change(&mut self.limits.lock());
+        self.changed.notify_all();
+    }
+
+    /// The memory limit that the node started with. Its caches are sized for it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn max_memory(&self) -> usize {
+        self.initial_memory.1
+    }
+
+    /// Limits the memory of all queries together. At [`Admission::max_memory`] or above, the initial limits apply.
+    #[doc(hidden)]
+    pub fn set_memory_limit(&self, bytes: usize) {
+        let (total, pool_memory) = if bytes < self.max_memory() { (bytes, bytes) } else { self.initial_memory };
+        self.memory.set_limit(total);
+        self.pool_memory.store(pool_memory, Ordering::Relaxed);
+        self.size_intensive_queue();
+    }
+
+    /// Replaces the memory limit of each new query.
+    #[doc(hidden)]
+    pub fn set_query_limit(&self, bytes: usize) {
+        self.query_limit.store(bytes, Ordering::Relaxed);
+    }
+
+    /// The memory limit of a new query, given the one that the node started with.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn query_limit(&self, initial: usize) -> usize {
+        match self.query_limit.load(Ordering::Relaxed) {
+            0 => initial,
+            bytes => bytes.min(self.pool_memory.load(Ordering::Relaxed)),
+        }
     }
 
     /// The node's resource pool of this name, which has these limits from now on.
@@ -205,15 +262,17 @@ impl Admission {
         if pools.len() > CACHED_POOLS {
             pools.retain(|_, pool| Arc::strong_count(pool) > 1);
         }
-        let create = || Arc::new(ResourcePool::new(name, self.memory.part(self.pool_memory)));
+        let pool_memory = self.pool_memory.load(Ordering::Relaxed);
+        let create = || Arc::new(ResourcePool::new(name, self.memory.part(pool_memory)));
         let pool = pools.entry(name.to_owned()).or_insert_with(create);
-        pool.configure(limits, self.pool_memory);
+        pool.configure(limits, pool_memory);
         pool.clone()
     }
 
     /// The budget of a new query: at most `limit` bytes, within its resource pool and the node.
     #[must_use]
     pub fn query_memory(&self, cancel: &CancelToken, limit: usize) -> Arc<MemoryBudget> {
+        let limit = self.query_limit(limit);
         cancel.pool().map_or_else(|| self.memory.part(limit), |pool| pool.query_memory(limit))
     }
 
@@ -356,7 +415,7 @@ impl Admission {
             cancel.set_admitted();
             return Ok(AdmissionPermit::new(self, &mut state, overhead));
         }
-        if state.waiting.len() >= self.limits.waiting && !state.closed {
+        if state.waiting.len() >= self.limits().waiting && !state.closed {
             let (running, waiting) = (state.running, state.waiting.len());
             return Err(Error::Overloaded(format!(
                 "the limit of {running} running and {waiting} queued queries is reached (--queries, --queue)"
@@ -386,7 +445,7 @@ impl Admission {
 
     /// Fails if a query that has waited since `began` must give up.
     fn may_wait(&self, state: &AdmissionQueue, cancel: &CancelToken, began: Instant) -> Result<()> {
-        let timeout = self.limits.queue_timeout;
+        let timeout = self.limits().queue_timeout;
         if state.closed {
             return Err(Error::Overloaded("the node is shutting down".into()));
         }
@@ -406,7 +465,7 @@ impl Admission {
     fn has_room(&self, state: &AdmissionQueue, overhead: usize) -> bool {
         let overhead = if state.running < MIN_CONCURRENCY { 0 } else { state.overhead + overhead };
         let memory_left = self.memory.used().saturating_add(overhead) < self.memory.limit() / 10 * 9;
-        state.running < self.limits.running.max(1) && (state.running == 0 || memory_left)
+        state.running < self.limits().running.max(1) && (state.running == 0 || memory_left)
     }
 }
 

@@ -42,26 +42,34 @@ pub use tokens::Tokens;
 pub struct Server {
     backend: Arc<dyn Backend>,
     connections: Arc<Connections>,
-    version: String,
+    version: Box<dyn Fn() -> String + Send + Sync>,
 }
 
 impl Server {
     /// A server over a backend, which lists its connections in `connections`.
     #[must_use]
     pub fn new(backend: Arc<dyn Backend>, connections: Arc<Connections>) -> Server {
-        Server { backend, connections, version: stoa_engine::MYSQL_VERSION.to_owned() }
+        Server { backend, connections, version: Box::new(|| stoa_engine::MYSQL_VERSION.to_owned()) }
     }
 
     /// The same, which greets clients with the version in the backend's session defaults.
     #[must_use]
     pub fn with_version_of(self, defaults: &stoa_engine::SessionDefaults) -> Server {
-        Server { version: stoa_engine::mysql_version(defaults), ..self }
+        let version = stoa_engine::mysql_version(defaults);
+        self.with_version_from(move || version.clone())
+    }
+
+    /// The same, which asks for the version at each greeting.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_version_from(self, version: impl Fn() -> String + Send + Sync + 'static) -> Server {
+        Server { version: Box::new(version), ..self }
     }
 }
 
 impl MySqlService for Server {
     fn version(&self) -> String {
-        self.version.clone()
+        (self.version)()
     }
 
     fn number(&self, count: u32) -> u32 {

@@ -2,6 +2,7 @@
 
 mod load;
 mod recycle_bin;
+mod settings;
 mod tables;
 mod transaction;
 mod view_states;
@@ -33,6 +34,8 @@ use crate::databases::{self, Names};
 use crate::ddl_locks::{DdlLocks, roll_back_abandoned_ddl, writable};
 use crate::recycle_bin::{DEFAULT_DROP_RETENTION, RecycleBin};
 use crate::resource_pools::{PoolFile, show_resource_pools};
+use crate::settings::SettingsStore;
+use crate::settings::file::SettingsFile;
 use crate::store::statistics::StoreStatistics;
 use crate::ttl::TtlThread;
 use crate::{
@@ -53,6 +56,7 @@ pub struct Embedded {
     table_locks: Arc<TableLocks>,
     pools: Arc<PoolFile>,
     session_defaults: SessionDefaults,
+    settings: Arc<SettingsFile>,
     source_access: SourceAccess,
     runs_pipelines: Arc<AtomicBool>,
     pub(crate) names: Names,
@@ -92,6 +96,8 @@ impl Embedded {
         let workers =
             Workers { scheduler, pool: Arc::default(), settings, memory_limit, admission, space, history: Arc::default() };
         let view_states = ViewStates::start(&database, &workers);
+        let settings = Arc::new(SettingsFile::open(database.root())?);
+        settings.settings.register_admission(&workers.admission, memory_limit);
         let (sequences, ddl_locks, names) = Default::default();
         let drop_retention = DEFAULT_DROP_RETENTION;
         let store = Embedded {
@@ -103,6 +109,7 @@ impl Embedded {
             table_locks: Arc::default(),
             pools,
             session_defaults,
+            settings,
             source_access: SourceAccess::all(),
             runs_pipelines: Arc::default(),
             names,
@@ -136,6 +143,7 @@ impl Embedded {
         let Workers { admission, memory_limit, space, .. } = &mut self.workers;
         *admission = Admission::new(limits, MemoryBudget::with_disk(*memory_limit, space.clone()));
         *memory_limit = query_memory.min(*memory_limit);
+        self.settings.settings.register_admission(admission, *memory_limit);
         self.view_states.serve(&self.workers);
         self
     }
@@ -471,7 +479,12 @@ impl Store for Embedded {
     }
 
     fn source_access(&self) -> SourceAccess {
-        self.source_access.clone()
+        let reloaded = self.settings.settings.allow_lists();
+        reloaded.map_or_else(|| self.source_access.clone(), |lists| SourceAccess::only(lists.files, lists.sources))
+    }
+
+    fn settings(&self) -> Option<&dyn SettingsStore> {
+        Some(self)
     }
 
     fn session_defaults(&self) -> SessionDefaults {

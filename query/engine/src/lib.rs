@@ -46,6 +46,7 @@ mod samples;
 mod sequence_ranges;
 mod session;
 mod sessions;
+mod settings;
 mod statements;
 mod store;
 mod stored_values;
@@ -61,6 +62,7 @@ mod writes;
 pub mod internal {
     pub use crate::authorization::account::Account;
     pub use crate::authorization::requirements::Requirements;
+    pub use crate::context::variables::global::{announced_version, report_settings};
     pub use crate::ddl::schema::staged_definition;
     pub use crate::ddl::temporary::purge_temporary;
     pub use crate::ddl::variables::stores_session_function;
@@ -73,6 +75,10 @@ pub mod internal {
     pub use crate::sessions::report::{Kill, KillOutcome, KillScope, SessionReport, StatementReport};
     pub use crate::sessions::waits::WaitGraph;
     pub use crate::sessions::{Coordinators, Sessions};
+    pub use crate::settings::{
+        AllowLists, GlobalSettings, NewValue, NodeSettings, SettingReport, SettingSource, SettingValues, SettingsStore,
+        parse_bytes,
+    };
     pub use crate::store::small_write::{SmallOutcome, SmallPlan, SmallRun, SmallSource};
     pub use crate::store::statistics::StoreStatistics;
     pub use crate::transaction::recopied::recopied_error;

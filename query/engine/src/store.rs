@@ -457,6 +457,12 @@ pub trait Store: Send + Sync {
         SessionDefaults::default()
     }
 
+    /// The global settings, which take precedence over [`Store::session_defaults`].
+    #[doc(hidden)]
+    fn settings(&self) -> Option<&dyn crate::settings::SettingsStore> {
+        None
+    }
+
     /// Disk space for what does not fit memory.
     fn temporary_space(&self) -> Option<Arc<TemporarySpace>> {
         None

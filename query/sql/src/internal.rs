@@ -9,6 +9,7 @@ pub use crate::dialect::stored::{StoredRules, StoredSql};
 pub use crate::literals::LiteralRows;
 pub use crate::parameters::Parameters;
 pub use crate::statement::pipeline::StreamClauses;
+pub use crate::statement::settings::{GlobalScope, SettingsStatement};
 pub use crate::types::cast_types;
 pub use crate::variables::{
     calls_session_function, capture_variables, session_functions, unknown_value, without_session_functions,

@@ -11,6 +11,7 @@ use stoa_plan::names::TableName;
 
 use crate::literal_tokens::{literal, number};
 use crate::parse::{ParsedStatement, Script};
+use crate::statement::settings::SettingsStatement;
 use crate::{Assignment, OfSession, QueryText, Setting, Source, SqlError, Statement, token};
 
 /// A statement, parsed once, and how many values it takes.
@@ -42,7 +43,10 @@ impl Source<'_> {
         let changes =
             matches!(statement, Statement::Insert(_) | Statement::Update(_) | Statement::Delete(_) | Statement::Merge(_));
         let takes = changes
-            || matches!(statement, Statement::Query(_) | Statement::Explain { .. } | Statement::Session(OfSession::Set(_)));
+            || matches!(
+                statement,
+                Statement::Query(_) | Statement::Explain { .. } | Statement::Session(OfSession::Set(_)) | Statement::Settings(_)
+            );
         let mut parameters = 0;
         // Its placeholders belong to the statement that it prepares.
         if matches!(statement, Statement::Session(OfSession::Prepare { .. })) {
@@ -115,6 +119,10 @@ impl PreparedStatement {
         }
         Ok(match &self.parsed.statement {
             Statement::Session(OfSession::Set(assignments)) => Statement::Session(OfSession::Set(assigned(assignments, values)?)),
+            Statement::Settings(SettingsStatement::Set { assignments, scopes }) => Statement::Settings(SettingsStatement::Set {
+                assignments: assigned(assignments, values)?,
+                scopes: scopes.clone(),
+            }),
             statement if let (Some(text), 1..) = (statement.query_text(), values.len()) => {
                 statement.with_query_text(substitute(text, values)?)
             }

@@ -12,6 +12,7 @@ mod materialized_view;
 pub(crate) mod pipeline;
 mod recycle;
 mod session;
+pub(crate) mod settings;
 mod show;
 mod text;
 mod ttl;
@@ -202,6 +203,9 @@ pub enum Statement {
     },
     /// A statement that is about the session alone.
     Session(OfSession),
+    /// `SET GLOBAL`, `SET PERSIST` and `RESET PERSIST`.
+    #[doc(hidden)]
+    Settings(settings::SettingsStatement),
     /// A command that administers a cluster, its users or its backups.
     Admin(AdminCommand),
     /// A statement about the recycle bin.
@@ -328,6 +332,7 @@ impl Statement {
             | Statement::Kill { .. }
             | Statement::SetTimeZone { .. }
             | Statement::Session(_)
+            | Statement::Settings(_)
             | Statement::Admin(_) => vec![],
         }
     }
@@ -380,6 +385,7 @@ impl Statement {
             | Statement::Kill { .. }
             | Statement::SetTimeZone { .. }
             | Statement::Session(_)
+            | Statement::Settings(_)
             | Statement::Describe { .. } => false,
         }
     }

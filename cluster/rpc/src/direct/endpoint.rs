@@ -29,6 +29,7 @@ impl Endpoint {
             Method::HEARTBEAT => periodic::serve_heartbeat(&*self.service, message),
             Method::LATENCY => periodic::serve_latency(&*self.service),
             Method::RENEW_LEASES => periodic::serve_leases(&*self.service, message),
+            Method::SETTINGS => self.service.settings(),
             Method::END_QUERY => self.end_query(message),
             Method::DELIVER => self.deliver(message),
             Method::LOOK_UP => lookup::serve(&*self.service, message),

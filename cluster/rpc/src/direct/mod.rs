@@ -67,6 +67,8 @@ impl Method {
     pub const STATISTICS: Method = Method(52);
     /// `Change` of `leaf.capnp`, and an empty reply.
     pub const CHANGE: Method = Method(53);
+    /// An empty request, and the global settings in JSON.
+    pub const SETTINGS: Method = Method(81);
     /// `LoadRows` of `leaf.capnp`.
     pub const LOAD_ROWS: Method = Method(40);
 

@@ -148,8 +148,9 @@ impl Channels {
         let token = leaf.channel_token_request().send().promise.await.ok()?.get().ok()?.get_token().ok()?.to_vec();
         let stream = TcpStream::connect(&self.address).await.ok()?;
         keep_alive(&stream, Some(IDLE_LIMIT + 2 * silence));
-        let (mut stream, secret) = (self.security.tls.to_server(stream, &self.address).await.ok()?, &self.security.secret);
-        stream.write_all(&[&MAGIC[..], &token, &(secret.len() as u32).to_le_bytes(), secret].concat()).await.ok()?;
+        let (mut stream, secret) =
+            (self.security.tls.to_server(stream, &self.address).await.ok()?, self.security.current_secret());
+        stream.write_all(&[&MAGIC[..], &token, &(secret.len() as u32).to_le_bytes(), &secret].concat()).await.ok()?;
         stream.flush().await.ok()?;
         let mut reply = [0; WELCOME.len()];
         stream.read_exact(&mut reply).await.ok()?;

@@ -22,7 +22,8 @@ use super::{
 use crate::backup::client as backup_client;
 use crate::backup::{BackupPlace, BackupSetup, LeafBackup};
 use crate::connection::{LONG, SHORT};
-use crate::direct::{clocks, periodic};
+use crate::direct::client::DirectCall;
+use crate::direct::{Method, clocks, periodic};
 use crate::fragments::within;
 use crate::io::gone;
 use crate::ipc::RowForm;
@@ -331,6 +332,10 @@ impl LeafService for RemoteLeaf {
             write_storage_request(&asked, request.get().init_asked())?;
             read_listing(request.send().promise.await.map_err(newer_call)?.get()?.get_result()?)
         })
+    }
+
+    fn settings(&self) -> Result<Vec<u8>> {
+        DirectCall::prompt(self, Method::SETTINGS, vec![])()
     }
 
     fn metrics(&self, names: &[String]) -> Result<Vec<u8>> {

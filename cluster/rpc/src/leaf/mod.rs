@@ -281,6 +281,15 @@ pub trait LeafService: Send + Sync {
     /// If it does not answer.
     fn metrics(&self, names: &[String]) -> Result<Vec<u8>>;
 
+    /// The global settings of the leaf in JSON.
+    ///
+    /// # Errors
+    /// If it does not answer, or is too old.
+    #[doc(hidden)]
+    fn settings(&self) -> Result<Vec<u8>> {
+        Err(crate::Failure::new(crate::FailureKind::User, "this leaf does not report its settings"))
+    }
+
     /// The next bytes of a segment file, from a copy in any role.
     ///
     /// # Errors

@@ -67,7 +67,7 @@ impl Connection for RemotePeer {
             let link = Arc::new(LinkState::default());
             let gate: gate::Client = connect(&to, &security, link.clone(), false).await?;
             let mut request = gate.peer_request();
-            write_hello(&Hello::new(&security.secret), request.get().init_hello());
+            write_hello(&Hello::new(&security.current_secret()), request.get().init_hello());
             write_node_info(local, request.get().init_caller());
             let response = first_reply((&to, NodeKind::Coordinator), &security, limit, request.send().promise).await?;
             let entered = response.get()?.get_result()?;

@@ -96,7 +96,7 @@ impl SessionClient {
             let mut request = gate.enter_request();
             write_login(&login, request.get());
             request.get().set_last_resort(is_last_resort);
-            write_hello(&Hello::new(&security.secret), request.get().init_hello());
+            write_hello(&Hello::new(&security.current_secret()), request.get().init_hello());
             let response = first_reply((&to, NodeKind::Coordinator), &security, SHORT, request.send().promise).await?;
             let (session, minor) = match read_entered(response.get()?.get_result()?)? {
                 Ok(entered) => entered,

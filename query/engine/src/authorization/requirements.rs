@@ -62,6 +62,8 @@ impl Requirements<'_> {
             | Statement::Rollback
             | Statement::Savepoint(_) => Ok(()),
             Statement::Kill { .. } | Statement::LeaveOut { .. } | Statement::SetTimeZone { .. } | Statement::Session(_) => Ok(()),
+            // The session checks that its user is an administrator.
+            Statement::Settings(_) => Ok(()),
             Statement::ShowMergeStatus { table: Some(table) } => self.check_described(table),
             Statement::ShowMergeStatus { table: None } => self.account.check(Privilege::Cluster, &Scope::Everywhere),
             Statement::Describe { name } => self.check_described(name),

@@ -150,7 +150,7 @@ impl Ddl<'_> {
             settings.clear();
         }
         let has_expressions = computes || matches!(statement, Statement::CreateTable(_) | Statement::CreateView { .. });
-        let is_default = self.writes.store().session_defaults().iter().any(|(name, _)| *name == "native_types");
+        let is_default = self.writes.cx().variables.lock().default_of("native_types").is_some();
         if has_expressions && (self.writes.cx().variables.native_types() || is_default) {
             settings += &format!("SET native_types = {}; ", u8::from(self.writes.cx().variables.native_types()));
         }

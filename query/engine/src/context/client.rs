@@ -15,7 +15,7 @@ pub(crate) struct Client {
     pub connection: Option<Arc<ClientConnection>>,
     /// The clients of the same server.
     pub others: Option<Arc<dyn Clients>>,
-    /// The files that statements may use, unless a cluster decides that.
+    /// The files that statements may use, unless a cluster decides that. Read it through `Context::file_access`.
     pub file_access: FileAccess,
     pub files: Option<ClientFiles>,
 }

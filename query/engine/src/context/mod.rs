@@ -18,9 +18,10 @@ use stoa_sql::internal::CastRules;
 use self::client::Client;
 use self::diagnostics::Diagnostics;
 use self::pools::Pools;
+use self::variables::global;
 use self::variables::shared::SessionVariables;
 use crate::sessions::waits::Waiter;
-use crate::{Activity, Result, Store};
+use crate::{Activity, FileAccess, Result, SessionDefaults, Store};
 
 /// See the module.
 #[derive(Clone)]
@@ -37,9 +38,26 @@ pub(crate) struct Context {
 
 impl Context {
     pub fn new(store: Arc<dyn Store>) -> Context {
+        Context::with_defaults(global::values(&*store), store)
+    }
+
+    /// For the engine's own statements.
+    pub fn internal(store: Arc<dyn Store>) -> Context {
+        Context::with_defaults(global::internal_values(&*store), store)
+    }
+
+    fn with_defaults(defaults: SessionDefaults, store: Arc<dyn Store>) -> Context {
         let (variables, activity) =
-            (SessionVariables::new(store.session_defaults()), store.history().sessions().add(store.deployment().user_name()));
+            (SessionVariables::new(defaults), store.history().sessions().add(store.deployment().user_name()));
         Context { store, client: Client::default(), variables, diagnostics: Diagnostics::default(), activity, hint: None }
+    }
+
+    /// The files that the server allows the client. A reloaded allow-list replaces the one that the session began with.
+    pub fn file_access(&self) -> FileAccess {
+        match (&self.client.file_access, self.store.settings().and_then(|settings| settings.current().allow_lists())) {
+            (FileAccess::Below(_), Some(lists)) => FileAccess::Below(lists.files),
+            (access, _) => access.clone(),
+        }
     }
 
     pub fn waiter(&self) -> Waiter<'_> {

@@ -1,6 +1,7 @@
 //! Session variables: those that work, those that are accepted without effect, and those that cannot be set.
 
 mod consequences;
+pub(crate) mod global;
 pub(crate) mod preset;
 pub(super) mod shared;
 mod sql_mode;
@@ -15,11 +16,12 @@ use stoa_plan::types::Charset;
 use stoa_plan::{Collation, DataType, Literal, Value, optimizer};
 use stoa_sql::{Dialect, IsolationLevel, Quoting, Zone};
 
-use self::Effect::{Fixed, Ignored};
-use self::Form::{Level, Milliseconds, Number, Seconds, Switch, Text};
+use self::Effect::{Fixed, Global, Ignored, WorksGlobally};
+use self::Form::{Bytes, Choice, Count, Level, Milliseconds, Number, Period, Seconds, Switch, Text};
 use self::table::{SAME, VARIABLES};
 use self::timeouts::{Timeouts, parse_milliseconds};
 use crate::information_schema::COLLATION;
+use crate::settings::parse_bytes;
 use crate::{Error, Result, SessionDefaults};
 
 /// The version that MySQL clients see: at 5.7 they ask by SHOW statements, at 8.0 by joins of system tables.
@@ -37,6 +39,10 @@ enum Effect {
     Ignored,
     /// It is an error.
     Fixed,
+    /// It is a setting of the node, which only SET GLOBAL changes.
+    Global,
+    /// The same, but a session may set it without effect.
+    WorksGlobally,
 }
 
 /// The form of its values.
@@ -52,6 +58,14 @@ enum Form {
     Switch,
     /// An isolation level.
     Level,
+    /// An integer of at least this value.
+    Count(u64),
+    /// A size with an optional unit, of at least so many MiB.
+    Bytes(usize),
+    /// Seconds in the range that options accept.
+    Period,
+    /// One of these words.
+    Choice(&'static [&'static str]),
 }
 
 /// The variables of a session. `autocommit` belongs to its transaction mode.
@@ -140,7 +154,24 @@ pub(crate) fn normalized(name: &str, value: Option<&str>) -> Result<String> {
     let (name, initial, form, _) = *find(name)?;
     let value = value.unwrap_or(initial);
     let wrong = || Error::Known(Cause::WrongSetting, format!("Variable '{name}' can't be set to the value of '{value}'"));
+    let expected = |what: &str| Error::Known(Cause::WrongSetting, format!("{}: expected {what}", wrong()));
     Ok(match form {
+        Count(least) => {
+            let count = value.parse::<u64>().ok().filter(|count| *count >= least);
+            count.ok_or_else(|| expected(&format!("an integer of at least {least}")))?.to_string()
+        }
+        Bytes(least) => {
+            let bytes = parse_bytes(value).ok().filter(|bytes| *bytes >= least << 20);
+            bytes.ok_or_else(|| expected(&format!("a size of at least '{least}MiB'")))?.to_string()
+        }
+        Period => {
+            let seconds = value.parse::<f64>().ok().filter(|seconds| (0.0..=1e6).contains(seconds));
+            seconds.ok_or_else(|| expected("0 to 1000000 seconds"))?.abs().to_string()
+        }
+        Choice(words) => {
+            let word = words.iter().find(|word| word.eq_ignore_ascii_case(value));
+            (*word.ok_or_else(|| expected(&format!("one of {}", words.join(", "))))?).to_owned()
+        }
         Text if name == "sql_mode" => sql_mode::expanded(value),
         Text if name.starts_with("collation_") || name.starts_with("character_set_") => value.to_ascii_lowercase(),
         Text if name == "completion_type" => match value.to_ascii_uppercase().as_str() {
@@ -177,12 +208,12 @@ pub(crate) fn normalized(name: &str, value: Option<&str>) -> Result<String> {
 /// A normalized value as expressions see it.
 pub(crate) fn typed(name: &str, value: String) -> Result<Literal> {
     Ok(match find(name)?.2 {
-        Seconds if value.contains('.') => {
+        Seconds | Period if value.contains('.') => {
             Literal { ty: DataType::Float64, value: Value::Float(value.parse().unwrap_or_default()) }
         }
-        Number | Milliseconds | Seconds => unsigned(value.parse().unwrap_or_default()),
+        Number | Milliseconds | Seconds | Count(_) | Bytes(_) | Period => unsigned(value.parse().unwrap_or_default()),
         Switch => integer((value == "ON").into()),
-        Text | Level => string(value),
+        Text | Level | Choice(_) => string(value),
     })
 }
 
@@ -202,7 +233,7 @@ pub(crate) fn string(value: String) -> Literal {
 impl Variables {
     pub fn with_defaults(defaults: SessionDefaults) -> Variables {
         let mut variables = Variables { defaults, ..Variables::default() };
-        for (name, value) in &*variables.defaults.clone() {
+        for (name, value) in variables.defaults.clone().iter().filter(|(name, _)| !global::is_global_only(name)) {
             if let Err(error) = variables.set(name, Some(value)) {
                 tracing::warn!(%error, "ignoring an invalid session default");
             }
@@ -210,16 +241,16 @@ impl Variables {
         variables
     }
 
-    /// The value that the server gives new sessions, if it has one.
-    fn default_of(&self, name: &str) -> Option<&str> {
+    /// The value that the server gave this session, if it had one.
+    pub fn default_of(&self, name: &str) -> Option<&str> {
         self.defaults.iter().find(|(known, _)| *known == name).map(|(_, value)| value.as_str())
     }
 
-    /// The value of a variable before any SET.
-    pub fn initial(&self, name: &str) -> Result<String> {
-        let (name, initial, ..) = *find(name)?;
-        let default = self.defaults.iter().rev().find(|(known, _)| find(known).is_ok_and(|found| found.0 == name));
-        default.map_or_else(|| Ok(initial.to_owned()), |(_, value)| normalized(name, Some(value)))
+    /// Makes DEFAULT stand for the variable's value among the current global ones.
+    pub fn renew_default(&mut self, name: &str, global: &SessionDefaults) {
+        let is_named = |(known, _): &&(&str, String)| *known == global::stored_name(name);
+        let others = self.defaults.iter().filter(|default| !is_named(default));
+        self.defaults = others.chain(global.iter().filter(is_named)).cloned().collect();
     }
 
     /// A variable with the value that it has once the transaction ends.
@@ -245,6 +276,10 @@ impl Variables {
     /// Sets a variable, `None`: to the value that a new session has. Returns a warning if that has no effect.
     pub fn set(&mut self, name: &str, value: Option<&str>) -> Result<Option<String>> {
         let (name, _, _, effect) = *find(name)?;
+        if effect == Global {
+            let what = format!("Variable '{name}' is a GLOBAL variable and should be set with SET GLOBAL");
+            return Err(Error::Known(Cause::GlobalVariable, what));
+        }
         let given = value.or(self.default_of(name));
         let (value, is_given) = (normalized(name, given)?, given.is_some());
         self.locals.remove(name);
@@ -275,7 +310,9 @@ impl Variables {
         if name == "disabled_optimizers" {
             self.effective.optimizer.disabled = value.parse().map_err(|message| Error::Known(Cause::WrongSetting, message))?;
         }
-        let warning = warning.or_else(|| (effect == Ignored).then(|| format!("variable '{name}' is accepted but has no effect")));
+        let warning = warning.or_else(|| {
+            matches!(effect, Ignored | WorksGlobally).then(|| format!("variable '{name}' is accepted but has no effect"))
+        });
         self.set.insert(name, value);
         self.parse_effective();
         Ok(warning)

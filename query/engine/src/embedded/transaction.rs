@@ -44,7 +44,7 @@ impl EmbeddedTransaction {
             rows: 0,
             segment_threshold_rows: store.insert_rows() as u64,
             memory: store.workers.admission.memory().reserve("rows of a transaction"),
-            memory_limit: store.workers.memory_limit.into(),
+            memory_limit: store.workers.admission.query_limit(store.workers.memory_limit).into(),
             workers: store.workers.clone(),
             names: store.names.clone(),
             files: FileTables::default(),

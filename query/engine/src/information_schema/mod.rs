@@ -16,6 +16,7 @@ pub(crate) mod next_value;
 mod nodes;
 mod pipelines;
 mod results;
+mod settings;
 mod streamed;
 mod tables;
 mod ttl;
@@ -90,6 +91,7 @@ const TABLES: &[Definition] = &[
         tables::schemata,
     ),
     ("SCHEMA_PRIVILEGES", "GRANTEE TABLE_CATALOG TABLE_SCHEMA PRIVILEGE_TYPE IS_GRANTABLE", users::of_databases),
+    ("SETTINGS", settings::COLUMNS, settings::rows),
     ("STATEMENTS", nodes::STATEMENTS, nodes::statements),
     ("STATISTICS", keys::STATISTICS, keys::statistics),
     ("STORED_COLUMNS", nodes::STORED_COLUMNS, nodes::stored_columns),

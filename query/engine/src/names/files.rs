@@ -24,7 +24,7 @@ impl Namespace {
 
     /// The files that the session's user may use.
     pub(crate) fn file_access(&self) -> Result<FileAccess> {
-        self.store().deployment().file_access(&self.cx().client.file_access)
+        self.store().deployment().file_access(&self.cx().file_access())
     }
 
     /// The sources that the session's pipelines may read. A confined session does not inherit the access of an unrestricted store.

@@ -221,10 +221,10 @@ impl Dispatcher {
             Statement::Copy(copy) => done(copy::copy(self.writes(), copy, self.cx().client_dialect(), cancel)?),
             #[cfg(feature = "backup")]
             Statement::Admin(command) => {
-                crate::ddl::restore::administer(self.writes(), &self.cx().client.file_access.confine(command)?, cancel)
+                crate::ddl::restore::administer(self.writes(), &self.cx().file_access().confine(command)?, cancel)
             }
             #[cfg(not(feature = "backup"))]
-            Statement::Admin(command) => self.store().administer(&self.cx().client.file_access.confine(command)?, cancel),
+            Statement::Admin(command) => self.store().administer(&self.cx().file_access().confine(command)?, cancel),
             Statement::Insert(_) | Statement::Update(_) | Statement::Delete(_) | Statement::Merge(_) => {
                 return self.invoke(&run::invocation(self.writes(), statement)?, cancel, progress, out);
             }
@@ -239,6 +239,7 @@ impl Dispatcher {
             Statement::ShowMergeStatus { table } => describe::show_merge_status(self.queries(), table.as_deref()),
             Statement::Alter(alter) => done(alter::alter_table(self.writes(), alter, &Default::default(), cancel)?),
             Statement::AlterKeys(alter, keys) => done(alter::alter_table(self.writes(), alter, keys, cancel)?),
+            Statement::Settings(statement) => done(self.change_settings(statement, cancel)?),
             Statement::SetTimeZone { zone } => done(self.set_time_zone(zone)?),
             Statement::Session(of_session) => return self.run_of_session(of_session, cancel, progress, out),
             Statement::Kill { id, connection } => done(self.kill(*id, *connection, cancel)?),

@@ -17,6 +17,7 @@ pub(crate) mod prepared;
 mod recorded;
 pub(crate) mod replay_safety;
 mod set;
+mod set_global;
 mod show;
 mod statements;
 mod stored_programs;

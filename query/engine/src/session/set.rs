@@ -33,9 +33,7 @@ impl Dispatcher {
             OfSession::Deallocate { name } => self.deallocate(name.as_deref())?,
             OfSession::Set(assignments) => {
                 assignments.iter().try_for_each(|assignment| self.assign(assignment, cancel))?;
-                // MySQL clients ask for warnings; others only see the message.
-                let warnings = self.cx().diagnostics.current().warnings.clone();
-                if self.cx().client.mysql { String::new() } else { [vec!["set".to_owned()], warnings].concat().join("; ") }
+                self.with_warnings("set")
             }
             OfSession::Scoped { database, settings, text } => {
                 let session = database.as_ref().map_or_else(|| Ok(self.clone()), |name| self.on_database(name))?;
@@ -66,7 +64,24 @@ impl Dispatcher {
         out.send(Outcome::Done(message))
     }
 
-    fn assign(&self, assignment: &Assignment, cancel: &CancelToken) -> Result<()> {
+    /// MySQL clients ask for warnings; others only see the message.
+    pub(super) fn with_warnings(&self, message: &str) -> String {
+        let warnings = self.cx().diagnostics.current().warnings.clone();
+        if self.cx().client.mysql { String::new() } else { [vec![message.to_owned()], warnings].concat().join("; ") }
+    }
+
+    /// The value that is assigned to a system variable; `None` is DEFAULT.
+    pub(super) fn setting_value(&self, setting: &Setting, cancel: &CancelToken) -> Result<Option<String>> {
+        Ok(match setting {
+            Setting::Default => None,
+            Setting::Constant(value) => Some(value.clone()),
+            Setting::Expression(query) => {
+                Some(array_value_to_string(self.single_row(query, cancel)?.column(0), 0).map_err(stoa_exec::Error::from)?)
+            }
+        })
+    }
+
+    pub(super) fn assign(&self, assignment: &Assignment, cancel: &CancelToken) -> Result<()> {
         self.cx().diagnostics.current().overwritten.clear();
         match assignment {
             Assignment::Into(names, query) => self.select_into(names, query, cancel),
@@ -74,13 +89,7 @@ impl Dispatcher {
                 let value = self.cx().user_value(self.evaluate(query, cancel)?.swap_remove(0))?;
                 self.cx().variables.lock().set_user(name, value)
             }
-            Assignment::System(name, Setting::Default) => self.set_variable(name, None, cancel),
-            Assignment::System(name, Setting::Constant(value)) => self.set_variable(name, Some(value), cancel),
-            Assignment::System(name, Setting::Expression(query)) => {
-                let value =
-                    array_value_to_string(self.single_row(query, cancel)?.column(0), 0).map_err(stoa_exec::Error::from)?;
-                self.set_variable(name, Some(&value), cancel)
-            }
+            Assignment::System(name, setting) => self.set_variable(name, self.setting_value(setting, cancel)?.as_deref(), cancel),
             Assignment::NamesCollation(name) => self.set_names_collation(name, cancel),
             Assignment::Local(name, value) => {
                 let before = self.cx().variables.lock().outside_transaction(name)?;
@@ -120,15 +129,14 @@ impl Dispatcher {
         if name == "autocommit" {
             return self.transactions().set_autocommit(variables::normalized(name, value)? == "ON", cancel);
         }
+        if value.is_none() {
+            let global = variables::global::values(self.store());
+            self.cx().variables.lock().renew_default(name, &global);
+        }
         if let ("resource_pool", Some(pool)) = (name, value) {
             self.cx().pools().check_pool_choice(pool)?;
         }
-        let warning = self.cx().variables.lock().set(name, value).map_err(|error| match error {
-            Error::Known(kind @ Cause::UnknownVariable, _) if !self.cx().client.mysql => {
-                Error::Known(kind, format!("unknown setting: {name}"))
-            }
-            error => error,
-        })?;
+        let warning = self.cx().variables.lock().set(name, value).map_err(|error| self.for_client(name, error))?;
         warning.into_iter().for_each(|warning| self.cx().diagnostics.warn(warning));
         if (is_dialect_switch(name) || name.starts_with("collation_") || name == "sql_require_primary_key")
             && self.cx().has_level_0_nodes()
@@ -143,6 +151,16 @@ impl Dispatcher {
             self.cx().diagnostics.warn("the open transaction keeps its isolation level".to_owned());
         }
         Ok(())
+    }
+
+    /// Only MySQL clients get MySQL's message for an unknown variable.
+    pub(super) fn for_client(&self, name: &str, error: Error) -> Error {
+        match error {
+            Error::Known(kind @ Cause::UnknownVariable, _) if !self.cx().client.mysql => {
+                Error::Known(kind, format!("unknown setting: {name}"))
+            }
+            error => error,
+        }
     }
 
     /// Runs a statement with other values of some system variables.

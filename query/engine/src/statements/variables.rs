@@ -6,11 +6,11 @@ use stoa_plan::{Collation, DataType, Literal, Value};
 use stoa_sql::internal::session_functions;
 use stoa_sql::{Catalog, SessionList, SqlError, SystemTable, TableInfo, Variable, Wanted};
 
-use crate::Result;
 use crate::context::diagnostics::UNKNOWN_CODE;
-use crate::context::variables::{self, integer, string};
+use crate::context::variables::{self, global, integer, string};
 use crate::information_schema::COLLATION;
 use crate::transaction::Transactions;
+use crate::{Result, SessionDefaults};
 
 /// See the module.
 pub(crate) struct VariableValues<'a> {
@@ -42,6 +42,7 @@ impl VariableValues<'_> {
             }
             "collation_server" if self.transactions.cx().has_level_0_nodes() => COLLATION.to_owned(),
             _ if is_dialect_switch(name) && self.transactions.cx().has_level_0_nodes() => "OFF".to_owned(),
+            _ if global::is_global_only(name) => global::value(&self.global_values(), name)?,
             "error_count" => self.conditions(SessionList::Errors).len().to_string(),
             "identity" | "last_insert_id" => self.transactions.cx().diagnostics.last_insert_id().to_string(),
             "timestamp" if self.transactions.cx().variables.timestamp().is_none() => {
@@ -54,9 +55,13 @@ impl VariableValues<'_> {
         })
     }
 
+    fn global_values(&self) -> SessionDefaults {
+        global::values(self.transactions.store())
+    }
+
     /// The value that a new session has.
-    fn global_setting(&self, name: &str) -> Result<String> {
-        let initial = self.transactions.cx().variables.lock().initial(name)?;
+    fn global_setting(&self, values: &SessionDefaults, name: &str) -> Result<String> {
+        let initial = global::value(values, name)?;
         let is_changed = name == "autocommit" || self.transactions.cx().variables.lock().get(name)? != initial;
         if is_changed { Ok(initial) } else { self.setting(name) }
     }
@@ -69,7 +74,11 @@ impl VariableValues<'_> {
         Ok(match (variable, &self.transactions.cx().client.connection) {
             (Variable::User(name), _) => self.transactions.cx().variables.user(name),
             (Variable::System(name) | Variable::Global(name), _) => {
-                let value = if matches!(variable, Variable::Global(_)) { self.global_setting(name) } else { self.setting(name) };
+                let value = if matches!(variable, Variable::Global(_)) {
+                    self.global_setting(&self.global_values(), name)
+                } else {
+                    self.setting(name)
+                };
                 let value = value.and_then(|value| variables::typed(name, value));
                 value.map_err(|error| SqlError { cause: error.cause(), ..SqlError::new(error.to_string()) })?
             }
@@ -104,7 +113,8 @@ impl VariableValues<'_> {
                 variables::names().map(|name| [name.to_owned(), self.setting(name).unwrap_or_default()]).collect()
             }
             SessionList::GlobalVariables => {
-                variables::names().map(|name| [name.to_owned(), self.global_setting(name).unwrap_or_default()]).collect()
+                let values = self.global_values();
+                variables::names().map(|name| [name.to_owned(), self.global_setting(&values, name).unwrap_or_default()]).collect()
             }
             SessionList::Status => {
                 self.transactions.cx().client.connection.as_ref().map(|connection| (connection.status)()).unwrap_or_default()

@@ -45,7 +45,7 @@ impl Writes {
 
     /// For the engine's own statements, which create no temporary tables.
     pub fn internal(store: Arc<dyn Store>) -> Writes {
-        Writes::new(Namespace::new(Context::new(store), |_, _| ()))
+        Writes::new(Namespace::new(Context::internal(store), |_, _| ()))
     }
 
     pub fn queries(&self) -> &Queries {

@@ -41,6 +41,7 @@ pub(super) fn statement(cursor: Cursor<'_>, lines: &Lines<'_>) -> Option<Result<
         "DO" if lines.dialect.is_mysql() => select(&cursor.rest()[1..], lines).map(|query| super::set::into(vec![], query)),
         "USING" => super::set::scoped(cursor, lines),
         "SET" if begins(&["SET", "STATEMENT"]) => super::set::scoped(cursor, lines),
+        "RESET" if begins(&["RESET", "PERSIST"]) => super::set::reset_persist(cursor),
         "PREPARE" => prepare(cursor, lines),
         "EXECUTE" => execute(cursor, lines),
         "DEALLOCATE" => deallocate(cursor),

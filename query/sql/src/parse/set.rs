@@ -4,14 +4,33 @@ use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use super::cursor::{Cursor, is_word};
 use super::session::select;
+use crate::statement::settings::{GlobalScope, SettingsStatement};
 use crate::token::Lines;
 use crate::{Assignment, IsolationLevel, OfSession, QueryText, Setting, SqlError, Statement};
 
+const GLOBAL_SCOPES: [(&str, GlobalScope); 3] =
+    [("GLOBAL", GlobalScope::Global), ("PERSIST", GlobalScope::Persist), ("PERSIST_ONLY", GlobalScope::PersistOnly)];
+
+/// An item of SET, and its scope unless that is the session.
+type Item = (Assignment, Option<GlobalScope>);
+
 /// The items after SET.
 pub(super) fn set(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlError> {
-    let assignments = assignments(&mut cursor, lines)?;
+    let (assignments, scopes): (Vec<_>, Vec<_>) = items(&mut cursor, lines)?.into_iter().unzip();
     cursor.expect_end()?;
+    if scopes.iter().any(Option::is_some) {
+        return Ok(Statement::Settings(SettingsStatement::Set { assignments, scopes }));
+    }
     Ok(Statement::Session(OfSession::Set(assignments)))
+}
+
+/// `RESET PERSIST [[IF EXISTS] name]`.
+pub(super) fn reset_persist(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
+    cursor.take_two("RESET", "PERSIST");
+    let if_exists = cursor.take_two("IF", "EXISTS");
+    let name = if if_exists || cursor.peek().is_some() { Some(cursor.name()?.to_lowercase()) } else { None };
+    cursor.expect_end()?;
+    Ok(Statement::Settings(SettingsStatement::ResetPersist { name, if_exists }))
 }
 
 /// `USING database statement` (SingleStore) and `SET STATEMENT a = 1 FOR statement` (MariaDB). Repeated prefixes are merged, not nested.
@@ -21,7 +40,10 @@ pub(super) fn scoped(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statem
         if cursor.take("USING") {
             database = Some(name(&mut cursor)?);
         } else if cursor.take_two("SET", "STATEMENT") {
-            settings.extend(assignments(&mut cursor, lines)?);
+            settings.extend(items(&mut cursor, lines)?.into_iter().map(|item| match item {
+                (Assignment::System(name, _), Some(_)) => Assignment::Global(name),
+                (assignment, _) => assignment,
+            }));
             cursor.expect("FOR")?;
         } else if cursor.peek().is_none() {
             return Err(cursor.error("expected a statement"));
@@ -59,18 +81,25 @@ pub(super) fn name(cursor: &mut Cursor<'_>) -> Result<String, SqlError> {
     Ok(name.clone())
 }
 
-fn assignments(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<Vec<Assignment>, SqlError> {
-    let mut all = item(cursor, lines)?;
+fn items(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<Vec<Item>, SqlError> {
+    let mut scope = None;
+    let mut all = item(cursor, lines, &mut scope)?;
     while cursor.take_token(&Token::Comma) {
-        all.extend(item(cursor, lines)?);
+        all.extend(item(cursor, lines, &mut scope)?);
     }
     Ok(all)
 }
 
-fn item(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<Vec<Assignment>, SqlError> {
-    let global = ["GLOBAL", "PERSIST", "PERSIST_ONLY"].iter().any(|word| cursor.take(word));
+/// As in MySQL, a scope keyword also applies to the later items that have none. `scope` is that of the last keyword.
+fn item(cursor: &mut Cursor<'_>, lines: &Lines<'_>, scope: &mut Option<GlobalScope>) -> Result<Vec<Item>, SqlError> {
+    let written = GLOBAL_SCOPES.iter().find(|(word, _)| cursor.take(word)).map(|(_, scope)| *scope);
+    let global = written.is_some();
     let local = !lines.dialect.is_mysql() && is_word(cursor.peek(), "LOCAL");
     let session = !global && (cursor.take("SESSION") || cursor.take("LOCAL"));
+    if global || session {
+        *scope = written;
+    }
+    let mut own = written;
     cursor.take_two("CHARACTERISTICS", "AS");
     let assignments = if cursor.take("TRANSACTION") {
         transaction_modes(cursor, session || global)?
@@ -81,12 +110,19 @@ fn item(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<Vec<Assignment>, S
         let variables = ["character_set_client", "character_set_connection", "character_set_results"];
         variables.map(|variable| Assignment::System(variable.to_owned(), value.clone())).into_iter().chain(collation).collect()
     } else {
-        vec![variable(cursor, lines)?]
+        let assignment;
+        (assignment, own) = variable(cursor, lines, *scope)?;
+        own = own.or(written);
+        vec![assignment]
     };
     let scoped = |assignment| match assignment {
-        Assignment::System(name, _) if global => Assignment::Global(name),
-        Assignment::System(name, value) if local && name.ends_with("_timeout") => Assignment::Local(name, value),
-        other => other,
+        // Dumps set these, and any user may load a dump.
+        Assignment::System(name, _) if own.is_some() && (name == "gtid_purged" || name == "gtid_slave_pos") => {
+            (Assignment::Global(name), None)
+        }
+        Assignment::System(name, value) if local && name.ends_with("_timeout") => (Assignment::Local(name, value), None),
+        Assignment::System(..) => (assignment, own),
+        other => (other, None),
     };
     Ok(assignments.into_iter().map(scoped).collect())
 }
@@ -128,8 +164,8 @@ pub(super) fn isolation_level(cursor: &mut Cursor<'_>) -> Result<IsolationLevel,
     }
 }
 
-/// `name = value`, `@@[scope.]name = value` or `@name = value`.
-fn variable(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<Assignment, SqlError> {
+/// `name = value`, `@@[scope.]name = value` or `@name = value`. `scope` is that of a bare name.
+fn variable(cursor: &mut Cursor<'_>, lines: &Lines<'_>, scope: Option<GlobalScope>) -> Result<Item, SqlError> {
     let quoted = cursor.take_token(&Token::AtSign);
     let first = cursor.word()?.to_lowercase();
     let second = if first.starts_with("@@") && cursor.take_token(&Token::Period) { Some(cursor.word()?) } else { None };
@@ -139,7 +175,7 @@ fn variable(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<Assignment, Sq
     let value = value_tokens(cursor)?;
     let user = if quoted { Some(&first[..]) } else { first.strip_prefix('@').filter(|name| !name.starts_with('@')) };
     if let Some(name) = user {
-        return Ok(Assignment::User(name.to_owned(), select(value, lines)?));
+        return Ok((Assignment::User(name.to_owned(), select(value, lines)?), None));
     }
     let setting = match (&value[0].token, value.len()) {
         (token, 1) if is_word(Some(token), "DEFAULT") => Setting::Default,
@@ -149,9 +185,12 @@ fn variable(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<Assignment, Sq
         _ => Setting::Expression(select(value, lines)?),
     };
     Ok(match (first.trim_start_matches('@'), second) {
-        (name, None) => Assignment::System(name.to_owned(), setting),
-        ("session" | "local", Some(name)) => Assignment::System(name, setting),
-        (_, Some(name)) => Assignment::Global(name),
+        (name, None) => (Assignment::System(name.to_owned(), setting), scope.filter(|_| !first.starts_with('@'))),
+        ("session" | "local", Some(name)) => (Assignment::System(name, setting), None),
+        (prefix, Some(name)) => match GLOBAL_SCOPES.iter().find(|(word, _)| word.eq_ignore_ascii_case(prefix)) {
+            Some((_, scope)) => (Assignment::System(name.to_lowercase(), setting), Some(*scope)),
+            None => (Assignment::Global(name), None),
+        },
     })
 }
 

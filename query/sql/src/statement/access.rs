@@ -74,9 +74,11 @@ impl Statement {
             | Statement::Commit
             | Statement::Rollback
             | Statement::Savepoint(_) => Access::Transaction,
-            Statement::Use { .. } | Statement::SetTimeZone { .. } | Statement::LeaveOut { .. } | Statement::Session(_) => {
-                Access::Session
-            }
+            Statement::Use { .. }
+            | Statement::Settings(_)
+            | Statement::SetTimeZone { .. }
+            | Statement::LeaveOut { .. }
+            | Statement::Session(_) => Access::Session,
         }
     }
 

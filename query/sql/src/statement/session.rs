@@ -103,7 +103,7 @@ pub enum Assignment {
     Local(String, Setting),
     /// The COLLATE clause of SET NAMES.
     NamesCollation(String),
-    /// `GLOBAL name = value`.
+    /// `GLOBAL name = value` that changes no setting, such as the replication position in a dump.
     Global(String),
     /// `TRANSACTION READ ONLY` or `READ WRITE`, for the current or next transaction.
     TransactionReadOnly(bool),

@@ -62,7 +62,7 @@ kinds! {
     PrepareFrom: Statement::Session(OfSession::PrepareFrom { .. }),
     Execute: Statement::Session(OfSession::Execute { .. }),
     Deallocate: Statement::Session(OfSession::Deallocate { .. }),
-    Set: Statement::Session(OfSession::Set { .. }),
+    Set: Statement::Session(OfSession::Set { .. }) | Statement::Settings(_),
     Scoped: Statement::Session(OfSession::Scoped { .. }),
     ShowSession: Statement::Session(OfSession::Show { .. } | OfSession::ShowProfile { .. }),
     Nothing: Statement::Session(OfSession::Nothing(_) | OfSession::Ignored(_) | OfSession::Locking(_) | OfSession::StoredProgram(_)),

@@ -55,7 +55,7 @@ impl Dialer {
         let link = Arc::new(LinkState::default());
         let gate: gate::Client = connect(to, security, link.clone(), keep_alive).await?;
         let mut request = gate.enter_request();
-        write_hello(&Hello::new(&security.secret), request.get().init_hello());
+        write_hello(&Hello::new(&security.current_secret()), request.get().init_hello());
         write_node_info(*local, request.get().init_caller());
         let response = first_reply((to, NodeKind::Leaf), security, *limit, request.send().promise).await?;
         let entered =

@@ -1,10 +1,10 @@
-//! The list of system variables.
+//! The list of system variables and global settings.
 
-use super::Effect::{self, Fixed, Ignored, Works};
-use super::Form::{self, Level, Milliseconds, Number, Seconds, Switch, Text};
+use super::Effect::{self, Fixed, Global, Ignored, Works, WorksGlobally};
+use super::Form::{self, Bytes, Choice, Count, Level, Milliseconds, Number, Period, Seconds, Switch, Text};
 use super::MYSQL_VERSION;
 
-/// Name, value of a new session, form and effect; in the order of their names.
+/// Name, default, form and effect; in the order of their names. Each node replaces the default of a `Global` one when it registers it.
 pub(super) static VARIABLES: &[(&str, &str, Form, Effect)] = &[
     ("adaptive_joins", "ON", Switch, Works),
     ("aggregator_id", "1", Number, Fixed),
@@ -29,6 +29,7 @@ pub(super) static VARIABLES: &[(&str, &str, Form, Effect)] = &[
     ("collation_connection", "utf8mb4_bin", Text, Works),
     ("collation_database", "utf8mb4_bin", Text, Ignored),
     ("collation_server", "utf8mb4_bin", Text, Works),
+    ("compatibility", "stoa", Choice(&["stoa", "mysql"]), Global),
     ("completion_type", "NO_CHAIN", Text, Works),
     ("connect_timeout", "10", Number, Fixed),
     ("datadir", "", Text, Fixed),
@@ -78,11 +79,12 @@ pub(super) static VARIABLES: &[(&str, &str, Form, Effect)] = &[
     ("lock_timeout", "0", Milliseconds, Works),
     ("lock_wait_timeout", "86400", Number, Works),
     ("log_bin", "OFF", Switch, Fixed),
-    ("long_query_time", "10", Seconds, Ignored),
+    ("log_level", "info", Choice(&["error", "warn", "info", "debug"]), Global),
+    ("long_query_time", "10", Seconds, WorksGlobally),
     ("lower_case_file_system", "OFF", Switch, Fixed),
     ("lower_case_table_names", "1", Number, Fixed),
     ("max_allowed_packet", "67108864", Number, Fixed),
-    ("max_connections", "1000", Number, Fixed),
+    ("max_connections", "1024", Count(1), Global),
     ("max_execution_time", "0", Number, Works),
     ("max_heap_table_size", "16777216", Number, Ignored),
     ("max_join_size", "18446744073709551615", Number, Ignored),
@@ -90,6 +92,7 @@ pub(super) static VARIABLES: &[(&str, &str, Form, Effect)] = &[
     ("max_sort_length", "8388608", Number, Ignored),
     ("max_statement_time", "0", Seconds, Works),
     ("max_user_connections", "0", Number, Fixed),
+    ("memory_limit", "0", Bytes(16), Global),
     ("memsql_version", "8.5.0", Text, Fixed),
     ("mysql_column_case", "OFF", Switch, Works),
     ("mysql_column_types", "OFF", Switch, Works),
@@ -113,8 +116,12 @@ pub(super) static VARIABLES: &[(&str, &str, Form, Effect)] = &[
     ("plan_cache", "ON", Switch, Works),
     ("profiling", "OFF", Switch, Ignored),
     ("protocol_version", "10", Number, Fixed),
+    ("queries", "256", Count(1), Global),
     ("query_cache_size", "0", Number, Ignored),
     ("query_cache_type", "OFF", Text, Ignored),
+    ("query_memory", "0", Bytes(1), Global),
+    ("queue", "128", Count(0), Global),
+    ("queue_timeout", "5", Period, Global),
     ("read_buffer_size", "131072", Number, Ignored),
     ("read_only", "OFF", Switch, Fixed),
     ("resource_pool", "", Text, Works),
