@@ -172,6 +172,10 @@ impl ClusterStore for Cluster {
         self.skip_offline(offline)
     }
 
+    fn has_grantee(&self, name: &str) -> bool {
+        self.shared.admin.catalog().user(name).is_some() || self.acts_as(name)
+    }
+
     fn lists(&self, name: &str) -> bool {
         let auth = self.auth();
         auth.sees(&auth.table(name))

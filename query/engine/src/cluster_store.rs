@@ -278,6 +278,12 @@ pub trait ClusterStore {
         self.user_name().to_lowercase() == grantee.to_lowercase()
     }
 
+    /// Whether a user or role has this name.
+    #[doc(hidden)]
+    fn has_grantee(&self, name: &str) -> bool {
+        self.acts_as(name)
+    }
+
     /// Whether lists for the session's user name a table or view.
     fn lists(&self, name: &str) -> bool;
 

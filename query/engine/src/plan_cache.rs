@@ -108,11 +108,13 @@ pub(crate) struct Dependencies {
     pub version: AtomicU64,
 }
 
-/// A privilege that is checked for each execution.
+/// What is checked of the user for each execution.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Requirement {
     Read(String),
     Lock(String),
+    /// The positions of the row policies of a table that apply, unless the user bypasses them.
+    Policies(String, Option<Vec<usize>>),
 }
 
 /// The descriptions of the columns of one plan.
@@ -339,6 +341,7 @@ impl Plans {
         let new = Arc::new(new);
         let stays = |(old, _): &&(Arc<Compiled>, usize)| {
             let is_same = old.key == new.key && old.sharing == new.sharing && old.dependencies.scope == new.dependencies.scope;
+            let is_same = is_same && old.requirements == new.requirements;
             (!is_same || !old.selectivities.is_empty()) && !old.is_stale.load(Ordering::Relaxed)
         };
         let mut entries = self.entries.lock();

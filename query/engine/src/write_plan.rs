@@ -37,6 +37,25 @@ pub(crate) struct WritePlan {
     pub small: Option<SmallPlan>,
     /// It changes no entry of a global key.
     pub keeps_entries: bool,
+    /// Present if the plan could write rows that row policies hide from the session. It then runs in the session.
+    pub row_check: Option<RowCheck>,
+}
+
+/// The row policies of the session, as a constraint.
+pub(crate) struct RowCheck {
+    pub test: RowTest,
+    /// The ordinals of the columns that it reads.
+    pub read: Vec<u32>,
+    /// The plan replaces or updates the rows that have its keys, so those must pass too.
+    pub changes_conflicts: bool,
+}
+
+/// A result of [`stoa_sql::internal::bind_row_check`].
+pub(crate) enum RowTest {
+    /// It only filters its rows.
+    Program(RowMap),
+    /// It has subqueries, and is optimized once its rows are known.
+    Query(Query),
 }
 
 /// The statement, which decides how its counts are reported.
@@ -92,11 +111,15 @@ impl WritePlan {
         self.program.def()
     }
 
-    /// Its source query, rules, SET list and RETURNING, followed by their copies for the leaves. Only the source scans stored tables.
+    /// Its source query, rules, SET list, RETURNING and row check, followed by their copies for the leaves.
     pub fn queries(&self) -> Vec<&Query> {
         let source = if let Source::Query(query) = &self.source { Some(query.plan()) } else { None };
         let returning = self.returning.iter().map(|returning| returning.rows.query());
         let mut all = Vec::from_iter(source.into_iter().chain(self.program.queries().chain(returning).map(|query| &**query)));
+        all.extend(self.row_check.iter().map(|check| match &check.test {
+            RowTest::Program(program) => &**program.query(),
+            RowTest::Query(query) => query,
+        }));
         if let Placement::Leaves(leaves) = &self.placement {
             all.extend(&leaves.write.inputs);
             for step in &leaves.write.operator.steps {

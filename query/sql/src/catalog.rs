@@ -5,6 +5,7 @@ use stoa_functions::Zone;
 use stoa_plan::{DataType, Query, Scan, ScanColumn, Value};
 
 use crate::SqlError;
+use crate::statement::row_policy::RowFilter;
 
 /// The tables and views that a statement may name. Names are found without regard to case; those of other databases than the session's
 /// are [`stoa_plan::names::qualified`].
@@ -140,6 +141,19 @@ pub trait Catalog: Send + Sync {
     fn series_timestamp(&self, table: &str) -> Option<usize> {
         let _ = table;
         None
+    }
+    /// The row policies that restrict the session in a table, by its [`TableInfo::name`]; `None` if it sees all rows.
+    ///
+    /// # Errors
+    /// If they cannot be determined.
+    #[doc(hidden)]
+    fn row_filter(&self, _table: &str) -> Result<Option<RowFilter>, SqlError> {
+        Ok(None)
+    }
+    /// The name of the session's user as its account spells it, whatever the client has sent.
+    #[doc(hidden)]
+    fn account_name(&self) -> Option<String> {
+        self.session().user
     }
     /// User and database of the session, as far as there are several.
     fn session(&self) -> SessionNames {

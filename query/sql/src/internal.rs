@@ -2,6 +2,8 @@
 
 pub use stoa_functions::internal::{CastDialect, CastRules, Misfit};
 
+pub use crate::bind::row_policies::text::{stored_condition, with_renamed_column, written_condition};
+pub use crate::bind::row_policies::{FreeIds, bind_row_check, bind_visible_scan};
 pub use crate::bind::{
     BoundMerge, BoundStream, StepKind, bind_export, bind_merge_steps, bind_stream, bind_table_rows, external_type, literal_bytes,
 };
@@ -9,6 +11,7 @@ pub use crate::dialect::stored::{StoredRules, StoredSql};
 pub use crate::literals::LiteralRows;
 pub use crate::parameters::Parameters;
 pub use crate::statement::pipeline::StreamClauses;
+pub use crate::statement::row_policy::{PolicyCondition, RowFilter, RowPolicyStatement};
 pub use crate::types::cast_types;
 pub use crate::variables::{
     calls_session_function, capture_variables, session_functions, unknown_value, without_session_functions,

@@ -24,6 +24,8 @@ pub(crate) enum Input {
     Variable(Variable),
     /// `user()` in Stoa's dialect.
     User,
+    /// `user()` in a row policy, which is the same in every dialect and on every port.
+    AccountName,
     LastInsertId,
 }
 
@@ -79,6 +81,8 @@ pub(crate) struct Conversion {
     pub dialect: Dialect,
     pub native_types: bool,
     pub zone: Zone,
+    /// Whether the operand is part of a row policy.
+    pub in_policy: bool,
     pub operand: Operand,
     pub usage: Usage,
     /// The kind of literal that an item of an IN list must remain, because the list is converted to one type.

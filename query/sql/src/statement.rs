@@ -11,6 +11,7 @@ mod limit;
 mod materialized_view;
 pub(crate) mod pipeline;
 mod recycle;
+pub(crate) mod row_policy;
 mod session;
 mod show;
 mod text;
@@ -235,6 +236,8 @@ pub enum Statement {
         /// The file whose unloaded bytes are skipped.
         file: String,
     },
+    /// A statement about row policies.
+    RowPolicy(Box<row_policy::RowPolicyStatement>),
 }
 
 /// What is done with a savepoint of a transaction, which has a name.
@@ -290,6 +293,7 @@ impl Statement {
             Statement::CreateSequence(sequence) => vec![&mut sequence.name],
             Statement::Recycle(statement) => statement.table_names_mut(),
             Statement::SkipPipelineFile { name, .. } => vec![name],
+            Statement::RowPolicy(statement) => Vec::from_iter(statement.table_mut()),
             Statement::Pipeline(statement) => statement.names_mut(),
             Statement::MaterializedView(statement) => statement.names_mut(),
             Statement::Insert(Insert { table, .. })
@@ -351,6 +355,7 @@ impl Statement {
             | Statement::AlterKeys(..) => true,
             Statement::Admin(command) => command.effect() == Effect::Catalog,
             Statement::Recycle(statement) => !matches!(statement, Recycle::Show(_)),
+            Statement::RowPolicy(statement) => statement.is_ddl(),
             Statement::Pipeline(statement) => statement.changes_catalog(),
             Statement::MaterializedView(statement) => !matches!(statement, MaterializedViewStatement::Refresh { .. }),
             Statement::Query(_)

@@ -2,6 +2,7 @@
 
 pub(crate) mod account;
 pub(crate) mod requirements;
+pub(crate) mod row_policies;
 
 use stoa_exec::Progress;
 use stoa_plan::Query;
@@ -36,7 +37,8 @@ impl Authorizer<'_> {
         if has_names { self.store.deployment().check_internal_names(text) } else { Ok(()) }
     }
 
-    /// Checks that the user may see the plan, estimates and counters of a query. They describe the rows that its views hide too.
+    /// Checks that the user may see the plan, estimates and counters of a query. They describe the rows that its views and row
+    /// policies hide too.
     pub(crate) fn check_inspection(&self, query: &Query) -> Result<()> {
         let deployment = self.store.deployment();
         if !deployment.has_accounts() {
@@ -44,7 +46,10 @@ impl Authorizer<'_> {
         }
         // Files and system tables are opened with the privileges of the session, even in a view.
         let mut stored = query.scans().into_iter().filter(|scan| !scan.is_external() && !scan.is_on_leaves());
-        stored.try_for_each(|scan| deployment.check_read(&scan.table))
+        stored.try_for_each(|scan| {
+            deployment.check_read(&scan.table)?;
+            row_policies::check_unrestricted(self.store, &scan.table, "showing plans and counters")
+        })
     }
 
     /// The progress that queries report to. Nobody follows it unless they pass [`Authorizer::check_inspection`].

@@ -63,7 +63,9 @@ impl Requirements<'_> {
             | Statement::Savepoint(_) => Ok(()),
             Statement::Kill { .. } | Statement::LeaveOut { .. } | Statement::SetTimeZone { .. } | Statement::Session(_) => Ok(()),
             Statement::ShowMergeStatus { table: Some(table) } => self.check_described(table),
-            Statement::ShowMergeStatus { table: None } => self.account.check(Privilege::Cluster, &Scope::Everywhere),
+            Statement::ShowMergeStatus { table: None } | Statement::RowPolicy(_) => {
+                self.account.check(Privilege::Cluster, &Scope::Everywhere)
+            }
             Statement::Describe { name } => self.check_described(name),
             Statement::Show(show) => self.check_show(show),
             Statement::Copy(Copy::From(load)) => self.check_added(&load.table, load.on_duplicate),

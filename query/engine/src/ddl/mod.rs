@@ -21,6 +21,7 @@ pub(crate) mod recycle;
 pub(crate) mod repair;
 #[cfg(feature = "backup")]
 pub(crate) mod restore;
+pub(crate) mod row_policies;
 pub(crate) mod schema;
 pub(crate) mod sequences;
 mod series;

@@ -12,6 +12,7 @@ use stoa_sql::{DroppedKind, DroppedObject, Recycle, Statement};
 
 use super::drop::{Disposal, drop_tables};
 use super::schema::SchemaTransaction;
+use crate::authorization::row_policies::restricts;
 use crate::names::kinds::sequences_of;
 use crate::names::same_name;
 use crate::outcome::text_table;
@@ -64,7 +65,7 @@ impl Contents<'_> {
     fn visible(&self, wanted: Option<DroppedKind>) -> Vec<&Dropped> {
         let is_visible = |entry: &&Dropped| {
             let kind = match entry {
-                Dropped::Table(def) if is_sequence(def) => return false,
+                Dropped::Table(def) if is_sequence(def) || restricts(self.writes.store(), def) => return false,
                 Dropped::Table(_) => DroppedKind::Table,
                 Dropped::Database(_) => DroppedKind::Database,
             };

@@ -50,6 +50,9 @@ fn restore(writes: &Writes, source: &Source<'_>, table: &str, name: &str, cancel
     if variables::stores_session_function(&stored) {
         store.deployment().check_session_functions()?;
     }
+    if !stored.row_policies().is_empty() {
+        super::row_policies::check_supported(store)?;
+    }
     let mut names = vec![(stored.name.clone(), name.to_owned())];
     for (ordinal, column) in stored.columns.iter().enumerate() {
         let used = stored.computed(ordinal).and_then(|computed| computed.sequence());

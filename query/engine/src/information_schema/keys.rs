@@ -48,7 +48,7 @@ pub(super) fn statistics(source: &Source<'_>) -> Rows {
 
 fn key_part(table: &Listed, key: &Key, at: u64, part: &KeyPart) -> Row {
     let column = part.column().and_then(|name| table.def.ordinal(name)).map(|at| &table.def.columns[at]);
-    let rows = || number(table.store.statistics(&table.def.name).map_or(0, |statistics| statistics.rows));
+    let rows = || table.rows().map_or(Value::Null, number);
     let method = match key.kind {
         KeyKind::FullText => "FULLTEXT",
         KeyKind::Spatial => "SPATIAL",

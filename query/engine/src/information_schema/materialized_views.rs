@@ -8,6 +8,7 @@ use stoa_sql::internal::StoredSql;
 
 use super::nodes::value;
 use super::{Rows, Source, may_match, number, text, texts};
+use crate::authorization::row_policies::restricts;
 use crate::names::kinds::is_listed;
 use crate::{Result, Store};
 
@@ -58,10 +59,11 @@ fn of_database(source: &Source<'_>, database: &str, store: &dyn Store) -> Rows {
     for (def, view) in views {
         let Some(sql) = store.view(&view.name) else { continue };
         let sql = super::create::view_query(StoredSql::decode(&sql), true);
-        let totals = totals.get(&view.name.to_lowercase());
+        let is_measured = !restricts(store, def);
+        let totals = totals.get(&view.name.to_lowercase()).filter(|_| is_measured);
         let mut row = texts([database, &view.name, &def.name, &sql]).to_vec();
         row.extend(totals.map_or_else(|| vec![Value::Null; COUNTS.len() + 1], Totals::values));
-        row.push(number(store.history().view_hits(view.id)));
+        row.push(if is_measured { number(store.history().view_hits(view.id)) } else { Value::Null });
         // The error of an expression may quote a value of the table.
         let may_read = store.deployment().check_read(&def.name).is_ok();
         row.push(totals.filter(|_| may_read).and_then(|totals| totals.skip_reason.as_ref()).map_or(Value::Null, text));

@@ -16,6 +16,7 @@ pub(crate) mod next_value;
 mod nodes;
 mod pipelines;
 mod results;
+pub(crate) mod row_policies;
 mod streamed;
 mod tables;
 mod ttl;
@@ -29,6 +30,7 @@ use stoa_plan::names::TableName;
 use stoa_plan::{Collation, DataType, Value};
 use stoa_sql::{SystemTable, Wanted};
 
+use crate::authorization::row_policies::restricts;
 use crate::names::kinds::is_listed;
 use crate::names::view::View;
 use crate::{Result, Store};
@@ -84,6 +86,7 @@ const TABLES: &[Definition] = &[
     ("REFERENTIAL_CONSTRAINTS", keys::REFERENTIAL, keys::referential),
     ("RESOURCE_POOLS", users::RESOURCE_POOLS, users::resource_pools),
     ("ROUTINES", fixed::ROUTINES, nothing),
+    ("ROW_POLICIES", row_policies::COLUMNS, row_policies::rows),
     (
         "SCHEMATA",
         "CATALOG_NAME SCHEMA_NAME DEFAULT_CHARACTER_SET_NAME DEFAULT_COLLATION_NAME SQL_PATH DEFAULT_ENCRYPTION",
@@ -129,6 +132,14 @@ struct Listed {
     database: String,
     store: Arc<dyn Store>,
     def: Arc<TableDef>,
+}
+
+impl Listed {
+    /// Its number of rows, unless row policies may hide some.
+    fn rows(&self) -> Option<u64> {
+        let rows = || self.store.statistics(&self.def.name).map_or(0, |statistics| statistics.rows);
+        (!restricts(&*self.store, &self.def)).then(rows)
+    }
 }
 
 impl Source<'_> {

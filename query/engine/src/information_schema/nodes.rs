@@ -8,6 +8,7 @@ use stoa_columnstore::{StorageDetail, StorageRequest};
 use stoa_plan::Value;
 
 use super::{Row, Rows, Source, number, text, typed};
+use crate::authorization::row_policies::{is_restricted, restricted_table};
 use crate::names::kinds::is_listed;
 use crate::{NodeRows, Store};
 
@@ -30,8 +31,11 @@ pub(super) fn statements(source: &Source<'_>) -> Rows {
     whole(source.view.store.ended_statements()?, STATEMENTS)
 }
 
-/// Those of a pipeline are for the users who may see it.
+/// Those of a pipeline are for the users who may see it. Sizes and counters also describe the rows that row policies hide.
 pub(super) fn metrics(source: &Source<'_>) -> Rows {
+    if source.view.store.databases().iter().any(|database| restricted_table(source.view.store, database).is_some()) {
+        return Ok(vec![]);
+    }
     let mut rows = whole(source.view.store.metrics(&source.wanted.texts("METRIC"))?, METRICS)?;
     let visible = super::pipelines::metric_labels(source)?;
     rows.retain(
@@ -96,7 +100,7 @@ enum Sight {
 impl Sight {
     fn of(store: &dyn Store, table: &str) -> Sight {
         let may_read = || store.deployment().check_read(table).is_ok();
-        match is_listed(store, table) {
+        match is_listed(store, table) && !is_restricted(store, table) {
             false => Sight::Nothing,
             true if may_read() => Sight::Values,
             true => Sight::Sizes,

@@ -41,6 +41,10 @@ fn sizes(rows: u64, bytes: u64) -> [Value; 6] {
     [rows, bytes / rows.max(1), bytes, 0, 0, 0].map(number)
 }
 
+fn sizes_of(table: &super::Listed) -> [Value; 6] {
+    table.rows().map_or([const { Value::Null }; 6], |rows| sizes(rows, table.store.bytes(&table.def.name)))
+}
+
 /// Reading an AUTO_INCREMENT counter takes a query, so a listing of all tables reports cached values.
 fn reads_counter(source: &Source<'_>, table: &super::Listed) -> bool {
     let Some(show) = source.view.show else { return !source.wanted.texts("TABLE_NAME").is_empty() };
@@ -61,9 +65,8 @@ pub(super) fn tables(source: &Source<'_>) -> Rows {
         all.push(row);
     }
     for table in source.tables_with_statistics()? {
-        let rows = table.store.statistics(&table.def.name).map_or(0, |statistics| statistics.rows);
         let mut row = texts([CATALOG, &table.database, &table.def.name, "BASE TABLE", ENGINE]).to_vec();
-        row.extend([number(10), text("Dynamic")].into_iter().chain(sizes(rows, table.store.bytes(&table.def.name))));
+        row.extend([number(10), text("Dynamic")].into_iter().chain(sizes_of(&table)));
         let declared = table.def.declarations();
         let options = declared.options.iter().map(|(name, value)| format!("{}={value}", name.to_lowercase()));
         let options = options.chain(table.def.reference.then(|| "reference".to_owned())).collect::<Vec<_>>().join(" ");
@@ -100,10 +103,9 @@ pub(super) fn views(source: &Source<'_>) -> Rows {
 /// A row a table: how its rows are spread is no matter of its definition.
 pub(super) fn partitions(source: &Source<'_>) -> Rows {
     let row = |table: super::Listed| {
-        let rows = table.store.statistics(&table.def.name).map_or(0, |statistics| statistics.rows);
         let mut row = texts([CATALOG, &table.database, &table.def.name]).to_vec();
         row.extend(std::iter::repeat_with(|| Value::Null).take(9));
-        row.extend(sizes(rows, table.store.bytes(&table.def.name)));
+        row.extend(sizes_of(&table));
         row.extend([Value::Null, Value::Null, Value::Null, Value::Null, text(""), text(""), Value::Null]);
         row
     };

@@ -8,6 +8,7 @@ use stoa_plan::names::LocalName;
 use stoa_plan::pipeline::RecordFormat;
 use stoa_sql::{OnDuplicate, PipelineDefinition, PipelineProperties};
 
+use crate::authorization::row_policies::is_restricted;
 use crate::writes::Writes;
 use crate::{Error, PipelineAccess, Result, Store, existing};
 
@@ -143,9 +144,9 @@ impl Pipeline {
         store.deployment().lists(&self.stored.target) || self.check(store, PipelineAccess::Control).is_ok()
     }
 
-    /// Whether the user may see rejected records and the errors that quote them, which takes SELECT on the target.
+    /// Whether the user may see rejected records and the errors that quote them, which takes SELECT on all rows of the target.
     pub(crate) fn shows_records(&self, store: &dyn Store) -> bool {
-        store.deployment().check_read(&self.stored.target).is_ok()
+        store.deployment().check_read(&self.stored.target).is_ok() && !is_restricted(store, &self.stored.target)
     }
 
     /// Checks the user's privileges for one use of it.

@@ -420,6 +420,7 @@ impl Session {
                 let mut query = query.clone();
                 session.queries().check_submitted(&mut query)?;
                 stoa_sql::lower_keys(&mut query);
+                session.queries().restrict_submitted(&mut query)?;
                 session.queries().rows(&session.queries().physical(query)?, cancel, progress, &mut *out)
             };
             let run = |cancel: &CancelToken| {

@@ -4,6 +4,7 @@ use stoa_plan::Collation;
 use stoa_plan::names::TableName;
 use stoa_sql::{FileTable, QueryText};
 
+use crate::authorization::row_policies::restricts;
 use crate::names::kinds::{self, is_listed};
 use crate::names::{same_name, view};
 use crate::outcome::text_table;
@@ -17,6 +18,10 @@ pub(super) fn show_tables(queries: &Queries) -> Result<Outcome> {
     let mut rows = Vec::new();
     for table in queries.store().tables().iter().filter(|table| is_listed(queries.store(), &table.name)) {
         let kind = if table.reference { "REFERENCE" } else { "SHARDED" };
+        if restricts(queries.store(), table) {
+            rows.push([table.name.clone(), kind.into(), String::new(), String::new()]);
+            continue;
+        }
         let count = queries.store().statistics(&table.name).map_or(0, |s| s.rows);
         rows.push([table.name.clone(), kind.into(), count.to_string(), queries.store().bytes(&table.name).to_string()]);
     }

@@ -82,6 +82,7 @@ impl Queries {
         requirements.iter().all(|requirement| match requirement {
             Requirement::Read(name) => authorizer.check_read(name).is_ok(),
             Requirement::Lock(name) => authorizer.check_lock(name).is_ok(),
+            Requirement::Policies(name, applied) => self.has_policies(name, applied.as_deref()),
         })
     }
 

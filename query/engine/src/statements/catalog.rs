@@ -4,15 +4,16 @@
 
 use stoa_plan::internal::{SampleRequest, Sampled};
 use stoa_plan::{DataType, Query, Scan, ScanSource, StatisticsSource, TableStatistics};
+use stoa_sql::internal::RowFilter;
 use stoa_sql::{Catalog, CatalogEntry, NativeColumns, SessionNames, SqlError, SystemTable, TableColumn, TableInfo, Wanted};
 
 use super::Queries;
 use super::sampling::Sampler;
-use crate::Error;
 use crate::file_tables::{FileTables, Opened};
 use crate::information_schema::{is_streamed, streamed_table};
 use crate::names::view::View;
 use crate::plan_cache::{BindSettings, Requirement};
+use crate::{Error, existing};
 
 /// The tables of a store and those of files, as the front end and the optimizer see them.
 pub(crate) struct WithFiles<'a> {
@@ -22,6 +23,8 @@ pub(crate) struct WithFiles<'a> {
     pub queries: &'a Queries,
     pub settings: BindSettings,
     pub sampler: Sampler,
+    /// False only for a plan that is inspected and never run.
+    pub has_policies: bool,
 }
 
 impl WithFiles<'_> {
@@ -184,6 +187,19 @@ impl Catalog for WithFiles<'_> {
             types: files.native_columns().into_iter().map(|(_, ty)| ty).collect(),
             inferred: !files.has_schema(),
         })
+    }
+
+    fn row_filter(&self, table: &str) -> std::result::Result<Option<RowFilter>, SqlError> {
+        if !self.has_policies || !self.is_stored(table) || !self.view.store.deployment().has_accounts() {
+            return Ok(None);
+        }
+        // A table that has just been dropped may still be in the snapshot of a transaction.
+        existing(self.view.store, table).and_then(|def| self.queries.row_filter(&def)).map_err(Error::into_sql)
+    }
+
+    fn account_name(&self) -> Option<String> {
+        let deployment = self.view.store.deployment();
+        Some(deployment.definer().map_or_else(|| deployment.user_name(), |account| account.name))
     }
 
     fn session(&self) -> SessionNames {

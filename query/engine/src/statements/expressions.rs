@@ -12,7 +12,7 @@ use stoa_plan::internal::has_volatile_calls;
 use stoa_plan::names::{TableName, without_tags};
 use stoa_plan::types::declarations::KeyValue;
 use stoa_plan::{DataType, Query};
-use stoa_sql::internal::StoredSql;
+use stoa_sql::internal::{StoredSql, with_renamed_column};
 use stoa_sql::{Catalog, ColumnReference, RowQuery, RowScope, RowSelection, RowValue, SessionNames, quote_identifier};
 
 use super::Queries;
@@ -121,6 +121,7 @@ pub(crate) fn check(queries: &Queries, def: &TableDef) -> Result<()> {
             Some(Computed::Numbered { .. }) | None => {}
         }
     }
+    def.row_policies().iter().try_for_each(|policy| queries.bind_policy(def, policy).map(drop))?;
     def.checks
         .iter()
         .try_for_each(|check| is_immutable(&format!("CHECK '{}'", check.name), violation(&check.condition, &all)).map(drop))
@@ -168,7 +169,11 @@ pub(crate) fn with_resolved_default(queries: &Queries, column: &stoa_sql::Column
 /// The definition with a column renamed, in its expressions too.
 pub(crate) fn rename_column(queries: &Queries, def: &TableDef, ordinal: usize, to: &str) -> Result<TableDef> {
     let change = AlterTable::RenameColumn { from: def.columns[ordinal].name.clone(), to: to.to_owned(), expressions: vec![] };
-    rewrite(queries, def, def.altered(&change)?, |reference| reference.ordinal == ordinal)
+    let mut policies = def.row_policies().to_vec();
+    for policy in &mut policies {
+        policy.condition = with_renamed_column(&policy.condition, &def.columns[ordinal].name, to);
+    }
+    rewrite(queries, def, def.altered(&change)?.with_row_policies(policies), |reference| reference.ordinal == ordinal)
 }
 
 /// The definition without the table's name in its expressions, so that it is valid under any name.

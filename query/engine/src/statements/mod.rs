@@ -10,6 +10,7 @@ mod for_update;
 mod lookup;
 mod metadata;
 mod privileges;
+mod row_policies;
 mod sampling;
 mod search_path;
 mod submitted;
@@ -121,6 +122,7 @@ impl Queries {
             queries: self,
             sampler: sampling::Sampler::default(),
             settings,
+            has_policies: true,
         }
     }
 

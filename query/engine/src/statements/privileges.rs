@@ -4,13 +4,17 @@ use stoa_sql::{Copy, CopyFrom, CreateTable, Delete, Insert, Merge, Show, Stateme
 
 use super::Queries;
 use crate::Result;
+use crate::authorization::row_policies;
 
 impl Queries {
     /// Checks the privileges on the objects that a statement changes or describes.
     pub(crate) fn check_privileges(&self, statement: &Statement) -> Result<()> {
         let cluster = self.store().deployment();
+        let check = |statement: &Statement| {
+            cluster.check(statement).and_then(|()| row_policies::check_statement(self.store(), statement))
+        };
         if !self.names().temporary.is_used() {
-            return self.transactions().with_fresh_catalog(|| cluster.check(statement));
+            return self.transactions().with_fresh_catalog(|| check(statement));
         }
         let database = self.store().database_name();
         cluster.set_temporary_tables(self.names().temporary.names(database).into_iter().map(|(_, internal)| internal).collect());
@@ -20,7 +24,7 @@ impl Queries {
                 *name = internal;
             }
         }
-        self.transactions().with_fresh_catalog(|| cluster.check(&resolved))
+        self.transactions().with_fresh_catalog(|| check(&resolved))
     }
 }
 

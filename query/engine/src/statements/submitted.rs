@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use stoa_columnstore::TableDef;
+use stoa_columnstore::{TableDef, TableKind};
 use stoa_plan::{ColumnId, DataType, Expr, Node, Phase, Plan, Query, Scan, ScanSource};
 
 use super::Queries;
+use crate::authorization::row_policies;
 use crate::store::existing;
 use crate::{Error, Result};
 
@@ -38,6 +39,10 @@ impl Queries {
     fn check_scan(&self, scan: &mut Scan) -> Result<Arc<TableDef>> {
         self.store().deployment().check_read(&scan.table)?;
         let def = existing(self.store(), &scan.table)?;
+        // A key table has the keys of all rows of its table.
+        if def.kind() == TableKind::GlobalKey && !row_policies::bypasses(self.store()) {
+            return Err(Error::Denied("permission denied: reading a key table requires the CLUSTER privilege".into()));
+        }
         scan.reference = def.reference;
         scan.shard_key = def.encoded_shard_key();
         if scan.source() == ScanSource::Latest {

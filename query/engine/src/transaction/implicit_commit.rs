@@ -1,6 +1,7 @@
 //! DDL inside a transaction, which commits it.
 
 use stoa_exec::CancelToken;
+use stoa_sql::internal::RowPolicyStatement;
 use stoa_sql::{AlterTable, Statement};
 
 use super::Transactions;
@@ -32,6 +33,7 @@ pub(crate) fn between(
         Statement::CreateView { or_replace, .. }
         | Statement::MaterializedView(stoa_sql::MaterializedViewStatement::Create { or_replace, .. }) => *or_replace,
         Statement::CreateSequence(_) => false,
+        Statement::RowPolicy(statement) => !matches!(**statement, RowPolicyStatement::Create { or_replace: false, .. }),
         Statement::Pipeline(statement) => !matches!(**statement, stoa_sql::PipelineStatement::Create { or_replace: false, .. }),
         Statement::Alter(alter) | Statement::AlterKeys(alter, _) => !std::iter::once(&alter.change).chain(&alter.more).all(adds),
         _ => true,

@@ -47,7 +47,7 @@ impl DirectSink {
         }
         within(writes.transactions(), &def.name, cancel, &|transaction| {
             check_same(transaction, def)?;
-            let (mut target, mut numbers) = (Target { transaction, def }, 1..);
+            let (mut target, mut numbers) = (Target { transaction, def, policies: None }, 1..);
             let Some((last, earlier)) = held.split_last() else { return Ok(0) };
             earlier.iter().try_for_each(|rows| target.insert(rows, &mut numbers))?;
             target.transaction.insert_last(&def.name, last, &row_numbers(last, &mut numbers), cancel)

@@ -15,6 +15,7 @@ use super::{Writes, numbers};
 use crate::{Error, Result};
 
 /// See the module.
+#[derive(Clone, Copy)]
 pub(crate) struct SessionHost<'a> {
     pub writes: &'a Writes,
     pub def: &'a TableDef,

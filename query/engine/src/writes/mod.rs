@@ -10,6 +10,7 @@ mod literal_tests;
 pub(crate) mod load;
 pub(crate) mod numbers;
 pub(crate) mod returning;
+pub(crate) mod row_check;
 pub(crate) mod rules;
 pub(crate) mod run;
 mod safeguards;

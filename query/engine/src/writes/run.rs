@@ -23,6 +23,7 @@ use super::host::SessionHost;
 use super::leaf_write::LeafWrite;
 use super::numbers::{self, WrittenIds};
 use super::returning::Returned;
+use super::row_check::RowChecker;
 use super::streamed::{self, Take};
 use super::target::{Target, check_same};
 use crate::plan_cache::{Body, Invocation};
@@ -152,7 +153,10 @@ impl Execution<'_> {
                 cancel.check()?;
                 let rows = plan.program.new_rows(Piece { columns: batch.columns().to_vec(), names }, &host)?;
                 names.first += batch.num_rows() as u64;
-                rows.map_or(Ok(()), |rows| sink.push(writes, plan, rows))
+                let Some(rows) = rows else { return Ok(()) };
+                RowChecker::of(plan, &host)
+                    .map_or(Ok(()), |policies| policies.check_new(&rows.columns, Some(rows.names), None))?;
+                sink.push(writes, plan, rows)
             },
         )?;
         sink.finish(writes, plan, cancel)
@@ -239,7 +243,8 @@ impl Execution<'_> {
             Some(outcome) => outcome.rows.iter().try_for_each(|rows| returns(0, rows)).map(|()| outcome.counts)?,
             None => {
                 transaction.keep_key_entries(plan.keeps_entries);
-                let applied = operator.apply(&mut Target { transaction, def: host.def }, host, &mut returns);
+                let policies = RowChecker::of(plan, host);
+                let applied = operator.apply(&mut Target { transaction, def: host.def, policies }, host, &mut returns);
                 transaction.keep_key_entries(false);
                 applied?
             }

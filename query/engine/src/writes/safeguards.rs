@@ -6,18 +6,21 @@ use stoa_plan::{BinaryOp, ColumnId, Expr, JoinKind, Literal, Node, Query, ROW_AD
 use stoa_sql::Statement;
 
 use crate::statements::Queries;
+use crate::statements::catalog::WithFiles;
 use crate::{Error, Result};
 
 impl Queries {
     /// Refuses an UPDATE or DELETE that has neither a LIMIT nor a condition on a key.
     pub(crate) fn check_safe_update(&self, statement: &Statement) -> Result<()> {
         let is_on = || self.cx().variables.effective().safe_updates;
+        // The condition of a row policy is not that of the statement.
+        let view = || WithFiles { has_policies: false, ..self.view() };
         let (table, query) = match statement {
             Statement::Update(update) if is_on() && !update.has_limit() => {
-                (&update.table, stoa_sql::bind_update(update, &self.view())?)
+                (&update.table, stoa_sql::bind_update(update, &view())?)
             }
             Statement::Delete(delete) if is_on() && !delete.has_limit() => {
-                (&delete.table, stoa_sql::bind_delete(delete, &self.view())?)
+                (&delete.table, stoa_sql::bind_delete(delete, &view())?)
             }
             _ => return Ok(()),
         };

@@ -8,6 +8,7 @@ use stoa_columnstore::{RowNames, RowSet, TableDef};
 use stoa_error::FailureKind;
 use stoa_exec::write::WriteTarget;
 
+use super::row_check::RowChecker;
 use crate::files::in_file;
 use crate::{Error, Result, Transaction};
 
@@ -31,6 +32,15 @@ pub(super) fn row_numbers(rows: &RecordBatch, numbers: &mut dyn Iterator<Item = 
 pub(crate) struct Target<'a> {
     pub transaction: &'a mut dyn Transaction,
     pub def: &'a TableDef,
+    /// The row policies of the plan that writes to it.
+    pub policies: Option<RowChecker<'a>>,
+}
+
+impl Target<'_> {
+    /// Fails unless the row policies accept these rows.
+    pub fn check_new(&self, rows: &RecordBatch) -> Result<()> {
+        self.policies.map_or(Ok(()), |policies| policies.check_new(rows.columns(), None, Some(&*self.transaction)))
+    }
 }
 
 impl WriteTarget for Target<'_> {
@@ -41,7 +51,8 @@ impl WriteTarget for Target<'_> {
     }
 
     fn duplicates(&self, rows: &RecordBatch) -> Result<Vec<(usize, u64)>> {
-        self.transaction.duplicates(&self.def.name, rows)
+        let conflicts = self.transaction.duplicates(&self.def.name, rows)?;
+        self.policies.map_or(Ok(()), |policies| policies.check_conflicts(&conflicts, &*self.transaction)).map(|()| conflicts)
     }
 
     fn read(&self, addresses: &[u64]) -> Result<Vec<ArrayRef>> {
@@ -53,14 +64,17 @@ impl WriteTarget for Target<'_> {
     }
 
     fn insert(&mut self, rows: &RecordBatch, numbers: &mut dyn Iterator<Item = u64>) -> Result<()> {
+        self.check_new(rows)?;
         self.transaction.insert_numbered(&self.def.name, rows, &row_numbers(rows, numbers)).map(drop)
     }
 
     fn reinsert(&mut self, rows: &RecordBatch) -> Result<()> {
+        self.check_new(rows)?;
         self.transaction.reinsert(&self.def.name, rows).map(drop)
     }
 
     fn reinsert_versions(&mut self, rows: &RecordBatch, replaced: Replaced<'_>) -> Result<()> {
+        self.check_new(rows)?;
         self.transaction.reinsert_versions(&self.def.name, rows, replaced).map(drop)
     }
 
@@ -72,7 +86,9 @@ impl WriteTarget for Target<'_> {
     }
 
     fn patch_memory(&self, address: u64, rows: u64, changed: &[u32]) -> Result<Option<usize>> {
-        let Some((storage, table)) = self.transaction.storage(&self.def.name) else { return Ok(None) };
+        // Row policies test whole rows.
+        let storage = self.transaction.storage(&self.def.name).filter(|_| self.policies.is_none());
+        let Some((storage, table)) = storage else { return Ok(None) };
         Ok(storage.patch_memory(&table, address, rows, changed)?)
     }
 

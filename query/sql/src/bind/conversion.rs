@@ -111,6 +111,10 @@ impl Catalog for Replay<'_> {
         self.moment.session.last_insert_id()
     }
 
+    fn account_name(&self) -> Option<String> {
+        self.moment.session.account_name()
+    }
+
     fn timestamp(&self) -> Option<i64> {
         Some(self.moment.now)
     }
@@ -191,6 +195,7 @@ impl Conversion {
         let mut binder = Binder::new(&catalog, self.dialect);
         // The statement may modify rows, so a string that is only partly a number must miss the cache.
         (binder.settings.changes, binder.settings.native_types) = (true, self.native_types);
+        binder.settings.in_policy = self.in_policy;
         let mut value = match &self.operand {
             Operand::Literal(at, prefixes) => binder.prefixed(literals.get(*at)?, prefixes)?,
             Operand::Session(written, digits) => {

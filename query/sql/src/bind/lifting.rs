@@ -433,7 +433,7 @@ impl Lifter<'_> {
             Operand::Session(..) => return None,
         };
         let (dialect, native_types, zone) = (settings.dialect, settings.native_types, settings.session().zone);
-        let conversion = Conversion { dialect, native_types, zone, operand, usage, kind, ty };
+        let conversion = Conversion { dialect, native_types, zone, in_policy: settings.in_policy, operand, usage, kind, ty };
         let reads = conversion.reproduces(bound, &text.shape.literals, settings.moment())?;
         if !is_literal && reads.is_empty() {
             return None;

@@ -73,6 +73,7 @@ mod repeated;
 mod reshaped;
 mod results;
 mod row_markers;
+pub(crate) mod row_policies;
 mod row_query;
 mod rows;
 mod scope;
@@ -356,6 +357,7 @@ impl<'a> Binder<'a> {
         plans.cast_native_columns(&mut relation.plan);
         plans.evaluate_calls_once(&mut relation.plan)?;
         let mut query = Query { subplans: self.subplans.plans, root: relation.plan, output: relation.columns };
+        row_policies::seal_barriers(&mut query, &self.columns.filtered_later);
         wide_decimals::compare_as_numbers(&mut query, &self.columns);
         stoa_plan::internal::evaluate_copies_once(&mut query).map_err(SqlError::unsupported)?;
         stoa_plan::internal::guard_subqueries(&mut query);

@@ -1,6 +1,9 @@
 //! Where the names of tables and databases are looked up. It changes inside a view.
 
+use std::rc::Rc;
+
 use super::changes::own_table::{ADDRESS, OwnTable};
+use super::row_policies::Filtered;
 use super::scope::Visible;
 use super::view_text::Definition;
 use crate::Catalog;
@@ -15,13 +18,23 @@ pub(super) struct Namespace<'a> {
     pub(super) database: Option<String>,
     /// The number of views around the part that is bound.
     pub(super) views: u32,
+    /// The tables whose row policies are being bound, outermost first.
+    pub(super) filtered: Vec<Rc<Filtered>>,
     /// The edits to the text of a view that is being defined.
     pub(super) definition: Option<Definition>,
 }
 
 impl<'a> Namespace<'a> {
     pub(super) fn new(catalog: &'a dyn Catalog) -> Self {
-        Namespace { catalog, own: None, search_path: SearchPath::Session, database: None, views: 0, definition: None }
+        Namespace {
+            catalog,
+            own: None,
+            search_path: SearchPath::Session,
+            database: None,
+            views: 0,
+            filtered: vec![],
+            definition: None,
+        }
     }
 
     /// Whether a column is the address of a row that the statement changes, which `*` omits.

@@ -29,7 +29,7 @@ impl Queries<'_, '_> {
         let plain = folded(written);
         if qualifier.is_none() {
             if let Some(own) = self.namespace.own.as_ref().filter(|own| self.namespace.views == 0 && own.name == plain) {
-                return Ok(own.clone().scan(self));
+                return own.clone().scan(self);
             }
             if let Some(relation) = self.named(written) {
                 return relation;
@@ -60,6 +60,10 @@ impl Queries<'_, '_> {
             return Ok(self.scan(&info, false));
         }
         match entry {
+            Some(CatalogEntry::Table(info)) if let Some(filter) = self.namespace.catalog.row_filter(&info.name)? => {
+                let (table, rows) = (info.name.clone(), self.scan_series(info));
+                self.visible_rows(&table, rows, &filter)
+            }
             Some(CatalogEntry::Table(info))
                 if let Some(mentions) = mentions
                     && WideTable::is_wide(&info)

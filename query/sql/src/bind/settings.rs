@@ -19,6 +19,8 @@ pub(super) struct Settings<'a> {
     pub(super) changes: bool,
     /// Whether the result becomes a new table or a file.
     pub(super) stores_result: bool,
+    /// Whether a row policy is being bound, which must not depend on anything that the session can set.
+    pub(super) in_policy: bool,
     catalog: &'a dyn Catalog,
     now: i64,
     reads: Vec<Read>,
@@ -37,6 +39,7 @@ pub(super) fn read(session: &dyn Catalog, input: &Input, now: i64) -> Result<Lit
         Input::Time => (DataType::Timestamp, Value::Int(now)),
         Input::Variable(variable) => return session.variable(variable),
         Input::User => (DataType::Utf8, session.session().user.map_or(Value::Null, Value::Str)),
+        Input::AccountName => (DataType::Utf8, session.account_name().map_or(Value::Null, Value::Str)),
         Input::LastInsertId => (DataType::Int64, session.last_insert_id().map_or(Value::Null, Value::Int)),
     };
     Ok(Literal { ty, value })
@@ -52,6 +55,7 @@ impl<'a> Settings<'a> {
             native_types,
             changes: false,
             stores_result: false,
+            in_policy: false,
             catalog,
             now: now(catalog),
             reads: vec![],
@@ -69,6 +73,27 @@ impl<'a> Settings<'a> {
         self.now = now;
     }
 
+    /// Begins the row policies of a table, and returns the settings around them. `clock` replaces the time of the statement.
+    pub(super) fn enter_policies(&mut self, clock: Option<i64>) -> Settings<'a> {
+        if let Some(parameters) = clock.and(self.catalog.parameters()) {
+            parameters.mark_single_use();
+        }
+        let (reads, now) = (std::mem::take(&mut self.reads), clock.unwrap_or(self.now));
+        let own = Settings { changes: false, stores_result: false, in_policy: true, varies: false, now, reads, ..*self };
+        std::mem::replace(self, own)
+    }
+
+    /// Restores the result of [`Settings::enter_policies`].
+    pub(super) fn leave_policies(&mut self, outside: Settings<'a>) {
+        // The policies that apply are not among the reads.
+        *self = Settings { reads: std::mem::take(&mut self.reads), varies: outside.varies || !outside.in_policy, ..outside };
+    }
+
+    /// Whether values depend on more than the rows and the reads; within row policies, whether theirs do.
+    pub(super) fn varies(&self) -> bool {
+        self.varies
+    }
+
     /// The database and the time zone, which are part of the key of a cached plan. The user is an [`Input`].
     pub(super) fn session(&self) -> SessionNames {
         SessionNames { user: None, zone: zones::current(), ..self.catalog.session() }
@@ -76,6 +101,13 @@ impl<'a> Settings<'a> {
 
     /// The current value of an input.
     pub(super) fn input(&mut self, input: Input) -> Result<Literal, SqlError> {
+        let input = match input {
+            Input::User | Input::Variable(Variable::Account) if self.in_policy => Input::AccountName,
+            Input::Variable(_) | Input::LastInsertId if self.in_policy => {
+                return Err(SqlError::unsupported("a variable or session state in a row policy"));
+            }
+            input => input,
+        };
         let value = read(self.catalog, &input, self.now).inspect_err(|_| self.mark_single_use())?;
         self.note((input, value.clone()));
         Ok(value)

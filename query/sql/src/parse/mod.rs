@@ -32,6 +32,7 @@ pub(crate) mod pipeline;
 mod precedence;
 mod recycle;
 mod resource_pools;
+mod row_policies;
 mod sequence;
 mod session;
 mod set;
@@ -87,7 +88,9 @@ fn parse_script(source: Source<'_>, evaluate: Evaluate) -> Result<Script, SqlErr
     let lines = Lines::new(text).of(dialect).evaluating(evaluate);
     let parts = || tokens.split(|t| t.token == Token::SemiColon).filter(|part| !part.is_empty());
     let with_text = |part, statement: Statement| {
-        let needs_inlining = statement.access() == Access::Ddl && variables::has_references(part, dialect);
+        // A policy stores its calls of `user()`, and refuses variables.
+        let captures = statement.access() == Access::Ddl && !matches!(statement, Statement::RowPolicy(_));
+        let needs_inlining = captures && variables::has_references(part, dialect);
         ParsedStatement { statement, text: lines.marked(part), needs_inlining }
     };
     let plain: Option<Vec<_>> = parts().map(|part| Some(with_text(part, insert::of_literals(part, &lines)?))).collect();
@@ -102,6 +105,7 @@ pub(crate) fn statement(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<S
     match session::statement(Cursor::new(tokens), lines) {
         Some(statement) => statement,
         None if pipeline::begins(tokens) => pipeline::statement(tokens, lines),
+        None if row_policies::begins(tokens) => row_policies::statement(tokens, lines),
         None => database_statement(tokens, lines),
     }
 }

@@ -9,7 +9,7 @@ use crate::token::Lines;
 use crate::{Show, ShowFilter, Shown, SqlError, Statement};
 
 const SHOWN: &str = "TABLES, COLUMNS FROM table, INDEX FROM table, CREATE TABLE, DATABASES, TABLE STATUS, USERS, GRANTS, PROCESSLIST, \
-                     DROPPED, PIPELINES, MATERIALIZED VIEWS, COLUMNAR MERGE STATUS, \
+                     DROPPED, PIPELINES, MATERIALIZED VIEWS, ROW POLICIES, COLUMNAR MERGE STATUS, \
                      and in a cluster LEAVES, AGGREGATORS, PARTITIONS, CLUSTER STATUS, REBALANCE STATUS";
 
 /// The words of each list; of two, the second one may be several.

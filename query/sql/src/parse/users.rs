@@ -106,7 +106,7 @@ fn text(cursor: &mut Cursor<'_>) -> Result<Password, SqlError> {
 }
 
 /// `u`, `'u'`, `u@'%'`: users may come from any host.
-fn user(cursor: &mut Cursor<'_>) -> Result<String, SqlError> {
+pub(super) fn user(cursor: &mut Cursor<'_>) -> Result<String, SqlError> {
     let mut name = match cursor.peek() {
         Some(Token::SingleQuotedString(text) | Token::DoubleQuotedString(text)) => {
             cursor.next();

@@ -61,7 +61,8 @@ impl Statement {
             | Statement::RenameTables(_)
             | Statement::DropTemporaryTable { .. }
             | Statement::Optimize { .. } => Access::Ddl,
-            Statement::Recycle(Recycle::Show(_)) => Access::Read,
+            Statement::RowPolicy(statement) if statement.is_ddl() => Access::Ddl,
+            Statement::RowPolicy(_) | Statement::Recycle(Recycle::Show(_)) => Access::Read,
             Statement::Recycle(Recycle::DropTables { .. }) | Statement::SkipPipelineFile { .. } => Access::Ddl,
             Statement::Recycle(_) | Statement::Kill { .. } => Access::Admin,
             Statement::Pipeline(statement) => statement.access(),

@@ -37,6 +37,7 @@ kinds! {
     CreateTemporaryView: Statement::CreateTemporaryView { .. },
     DropView: Statement::DropView { .. },
     MaterializedView: Statement::MaterializedView { .. },
+    RowPolicy: Statement::RowPolicy { .. },
     CreateSequence: Statement::CreateSequence { .. },
     DropSequence: Statement::DropSequence { .. },
     Admin: Statement::Admin { .. } | Statement::Kill { .. },

@@ -15,6 +15,7 @@ use stoa_sql::{MaterializedViewStatement, Optimize, QueryText, SqlError, Stateme
 use self::definition::Sources;
 use super::schema::SchemaTransaction;
 use super::{alter, indexes, views};
+use crate::authorization::row_policies::check_unrestricted;
 use crate::names::kinds::fact_table;
 use crate::names::same_name;
 use crate::statements::expressions::zones::differs_by_zone;
@@ -158,7 +159,8 @@ fn new_definition(change: &mut SchemaChange) -> Option<&mut TableDef> {
 /// Like an index, a view adds to the storage and maintenance of its table.
 fn check_alter(store: &dyn Store, table: &str) -> Result<()> {
     let needs_alter = Statement::Optimize { table: table.to_owned(), how: Optimize::Flush };
-    store.deployment().check(&needs_alter)
+    store.deployment().check(&needs_alter)?;
+    check_unrestricted(store, table, "managing its materialized views")
 }
 
 fn is_taken(store: &dyn Store, name: &str) -> bool {

@@ -107,6 +107,7 @@ impl Writer<'_, '_> {
         match (bound.plan.verb, self.ignore) {
             (_, Some(ignore)) => self.insert_new(ignore, &rows, locate),
             (Verb::Insert(OnDuplicate::Refuse), _) => {
+                self.target.check_new(&rows)?;
                 self.target.transaction.insert(&def.name, &rows).map(|inserted| self.counts.inserted += inserted)
             }
             (Verb::Insert(OnDuplicate::Update), _) => self.update(program, &rows, locate),

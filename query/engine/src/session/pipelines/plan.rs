@@ -118,7 +118,8 @@ impl Bound {
             },
             plan: compile_batches(writes.queries(), def.clone(), definition.on_duplicate, bound.update, clauses.deletes())?,
             reads_ids: planned.reads_ids,
-            cacheable: bound.cacheable && planned.cacheable,
+            // The policies that apply may change with the roles of the definer.
+            cacheable: bound.cacheable && planned.cacheable && def.row_policies().is_empty(),
         })
     }
 }

@@ -6,6 +6,7 @@ use stoa_plan::names::TableName;
 use stoa_sql::{Dialect, PipelineStatement, Zone};
 
 use super::{control, ddl, run, test};
+use crate::authorization::row_policies::check_unrestricted;
 use crate::outcome::text_table;
 use crate::pipelines::{Pipeline, offsets};
 use crate::session::Dispatcher;
@@ -100,6 +101,7 @@ fn execute(
         PipelineStatement::Test { limit, .. } => {
             let pipeline = loadable()?;
             store.deployment().check_read(&pipeline.stored().target)?;
+            check_unrestricted(store, &pipeline.stored().target, "TEST PIPELINE")?;
             return writes.with_pipeline_settings(&pipeline, || test::run(writes, &pipeline, *limit, cancel));
         }
         PipelineStatement::ShowCreate { .. } => {

@@ -21,6 +21,7 @@ use super::plan::{BatchPlan, Bound};
 use crate::write_plan::Verb;
 use crate::writes::Writes;
 use crate::writes::host::SessionHost;
+use crate::writes::row_check::RowChecker;
 use crate::writes::target::{Target, check_same};
 use crate::{Error, Result, Transaction};
 
@@ -64,7 +65,8 @@ impl BatchPlan {
                 written => return written.map(|written| self.count_ignored(written)),
             }
         }
-        let (written, refused) = located::write(writes, Target { transaction, def }, &bound, &task, &ctx)?;
+        let policies = RowChecker::of(&bound.plan, &SessionHost { writes, def, values: &[], ctx: &ctx });
+        let (written, refused) = located::write(writes, Target { transaction, def, policies }, &bound, &task, &ctx)?;
         self.expects_rejects.store(refused > 0, Relaxed);
         Ok(self.count_ignored(written))
     }
@@ -108,10 +110,13 @@ impl BatchPlan {
             BatchReader::new(task.clone(), def, &writes.names().source_access()?, ctx, writes.store().worker_threads())?;
         let host = SessionHost { writes, def, values: &[], ctx };
         let mut chunks = std::iter::from_fn(|| next_chunk(program, &host, &mut reader).transpose());
+        let policies = RowChecker::of(&bound.plan, &host);
         let counts = if bound.plan.verb == Verb::Insert(OnDuplicate::Refuse) {
+            let check = |rows: &RecordBatch| policies.map_or(Ok(()), |policies| policies.check_new(rows.columns(), None, None));
+            let mut chunks = chunks.map(|rows| rows.and_then(|rows| check(&rows).map(|()| rows)));
             UpsertCounts { added: insert(writes, transaction, def, &mut chunks, ctx)?, ..UpsertCounts::default() }
         } else {
-            upsert(program, &host, Target { transaction, def }, &mut chunks)?
+            upsert(program, &host, Target { transaction, def, policies }, &mut chunks)?
         };
         let (report, spooled) = reader.finish()?;
         let counts = write_counts(report.slices.iter().map(|slice| slice.rows).sum(), counts);

@@ -7,6 +7,7 @@ mod assigned_ids;
 mod old_values;
 mod placement;
 mod projection;
+mod row_check;
 mod steps;
 mod stream;
 
@@ -192,7 +193,10 @@ impl<'a> Compiler<'a> {
         draft.options.changed = projection::changed_columns(&self.def, &update.assigned);
         let steps = self.steps(&draft)?;
         // The rows of a point write are stored whole, and its lookup reads them fastest.
-        if !is_point_write(&query) && projection::is_possible(self.queries.store(), &self.def, &draft, &steps) {
+        if !is_point_write(&query)
+            && projection::is_possible(self.queries.store(), &self.def, &draft, &steps)
+            && self.row_check(&draft)?.is_none()
+        {
             draft.options.changed.is_projected = true;
             query = self.source(projection::projected(bound, &draft.options.changed.ordinals))?;
         } else if self.optimize.is_some() {
@@ -290,7 +294,11 @@ impl<'a> Compiler<'a> {
     }
 
     fn finish(self, draft: Draft<'_>, steps: &[WriteStep], source: Source, placement: Placement) -> Result<Compiled> {
-        let small = placement::small_plan(self.queries.store(), &self.def, &draft, steps, &source);
+        let row_check = self.row_check(&draft)?;
+        let (placement, small) = match row_check {
+            Some(_) => (Placement::Session, None),
+            None => (placement, placement::small_plan(self.queries.store(), &self.def, &draft, steps, &source)),
+        };
         let keeps_entries = placement::keeps_entries(&self.def, &draft);
         let Draft { verb, set_list, mut options, mut valid_json, returning, adaptable, .. } = draft;
         options.assigned_ids.extend(set_list.into_iter().flat_map(|set_list| set_list.assigned_ids));
@@ -298,7 +306,8 @@ impl<'a> Compiler<'a> {
         valid_json.retain(|ordinal| self.def.computed(*ordinal).is_none());
         let program = Arc::new(WriteProgram::compile(self.def, steps, options, &self.ctx)?);
         let adaptable = adaptable.map(Arc::new);
-        let plan = WritePlan { verb, source, adaptable, program, valid_json, returning, placement, small, keeps_entries };
+        let plan =
+            WritePlan { verb, source, adaptable, program, valid_json, returning, placement, small, keeps_entries, row_check };
         if plan.queries().into_iter().any(has_generator) {
             self.queries.mark_single_use();
         }

@@ -22,7 +22,9 @@ use stoa_sql::internal::CastRules;
 use super::Writes;
 use super::compile::compile_stream;
 use super::host::SessionHost;
+use super::row_check::RowChecker;
 use super::target::{Located, Origins, Target, check_same, table_batch};
+use crate::authorization::row_policies::restricts;
 use crate::stored_values::assigned_rows;
 use crate::table_locks::Admission;
 use crate::transaction::idle::Busy;
@@ -109,11 +111,16 @@ impl WriteStream {
         if let Some(later) = transaction.table(&self.def.name).filter(is_later) {
             self.carry_over(later)?;
         }
-        let WriteStream { writes, def, ctx, staged, origins, .. } = self;
+        let WriteStream { writes, def, ctx, staged, origins, on_duplicate, .. } = self;
         check_same(transaction, def)?;
         let Some(operator) = staged else { return Ok(0) };
         let host = SessionHost { writes, def, values: &[], ctx };
-        let counts = operator.apply(&mut Located(Target { transaction, def }, origins), &host, &mut |_, _| Ok(()))?;
+        // The table may have got its policies while the rows arrived.
+        let plan = restricts(writes.store(), def)
+            .then(|| compile_stream(writes.queries(), def.clone(), &[], *on_duplicate))
+            .transpose()?;
+        let policies = plan.as_ref().and_then(|plan| RowChecker::of(plan, &host));
+        let counts = operator.apply(&mut Located(Target { transaction, def, policies }, origins), &host, &mut |_, _| Ok(()))?;
         Ok(counts.inserted + counts.updated)
     }
 
@@ -150,7 +157,13 @@ impl WriteStream {
             false => values.clone(),
         });
         let rows = Piece { columns: columns.collect(), names: *names };
-        let rows = plan.program.new_rows(rows, &SessionHost { writes, def, values: &[], ctx })?;
+        let host = SessionHost { writes, def, values: &[], ctx };
+        let rows = plan.program.new_rows(rows, &host)?;
+        // Subqueries must see the transaction of staged rows, which are tested when they enter it.
+        let is_due = |policies: &RowChecker<'_>| self.load.is_some() || !policies.has_subqueries();
+        if let (Some(rows), Some(policies)) = (&rows, RowChecker::of(plan, &host).filter(is_due)) {
+            policies.check_new(&rows.columns, Some(rows.names), None)?;
+        }
         // An error must come from the call that has the row. A load checks it that early by itself.
         if self.load.is_some() { Ok(rows) } else { rows.map(|rows| plan.program.conform(&rows)).transpose() }
     }

@@ -7,7 +7,7 @@ use stoa_plan::DataType;
 
 use crate::bind::{Queries, Relation};
 use crate::statement::ROW_COLUMN;
-use crate::{TableColumn, TableInfo};
+use crate::{SqlError, TableColumn, TableInfo};
 
 /// The table that the plans of RETURNING scan: it has the columns of the changed one.
 pub const CHANGED: &str = "$changed";
@@ -39,14 +39,17 @@ pub(in crate::bind) struct OwnTable {
 }
 
 impl OwnTable {
-    pub fn scan(self, binder: &mut Queries<'_, '_>) -> Relation {
+    pub fn scan(self, binder: &mut Queries<'_, '_>) -> Result<Relation, SqlError> {
         let OwnTable { name, mut info } = self;
         let (width, address) = (info.columns.len(), TableColumn::plain(ROW_COLUMN, DataType::UInt64, false));
         if name == TARGET {
             info.columns.push(address);
             let mut rows = binder.scan(&info, true);
             ADDRESS.clone_into(&mut rows.columns[width].name);
-            return rows;
+            return match binder.namespace.catalog.row_filter(&info.name)? {
+                Some(filter) => binder.visible_rows(&info.name, rows, &filter),
+                None => Ok(rows),
+            };
         }
         let mut digits = binder.namespace.catalog.second_digits(&info.name);
         digits.resize(width, None);
@@ -55,7 +58,7 @@ impl OwnTable {
         if name == CHANGED {
             let rows = binder.scan(&info, false);
             binder.columns.declare_precisions(rows.columns.iter().zip(digits), binder.settings.dialect);
-            return rows;
+            return Ok(rows);
         }
         // Whether a new row may have its NULLs is not checked yet.
         let new = |c: &TableColumn| TableColumn {
@@ -67,6 +70,6 @@ impl OwnTable {
         ADDRESS.clone_into(&mut rows.columns[0].name);
         rows.columns[1 + width..].iter_mut().enumerate().for_each(|(ordinal, field)| field.name = proposed(ordinal));
         binder.columns.declare_precisions(rows.columns[1..].iter().zip(digits.repeat(2)), binder.settings.dialect);
-        rows
+        Ok(rows)
     }
 }

@@ -71,7 +71,7 @@ impl TableInfo {
     /// If the statement is cancelled.
     pub fn bind_result(self, dialect: crate::Dialect, catalog: &dyn Catalog) -> Result<Query, SqlError> {
         let mut binder = Binder::new(catalog, dialect);
-        let rows = OwnTable { name: CHANGED, info: self }.scan(&mut binder.queries());
+        let rows = OwnTable { name: CHANGED, info: self }.scan(&mut binder.queries())?;
         let shown = binder.plans().shown(rows, Instants::Shown)?;
         Ok(binder.finish(shown)?.0)
     }

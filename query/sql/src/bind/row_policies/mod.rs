@@ -1,0 +1,287 @@
+//! Row policies: a filter directly above the scan of a stored table, below a [barrier](stoa_plan::barrier).
+//!
+//! A condition means the same in every session of a user. It is bound like a stored view, in its own dialect and time zone, and of the
+//! session it reads only the name of the account and the actual time.
+
+pub(crate) mod text;
+
+use std::collections::{BTreeSet, HashSet};
+use std::mem::{replace, take};
+use std::rc::Rc;
+
+use sqlparser::ast::Expr as Ast;
+use stoa_plan::functions::{Function, MySqlTimeFunction};
+use stoa_plan::internal::into_conjuncts;
+use stoa_plan::names::{TableName, shown};
+use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Field, Node, Plan, Query, barrier};
+
+use super::operators::balanced;
+use super::scope::{Clause, Scope, Visible};
+use super::{Binder, CHANGED, Queries, ROW_COLUMN, Relation, boolean, column, mysql, template, zones};
+use crate::dialect::StoredSql;
+use crate::search_path::SearchPath;
+use crate::statement::row_policy::{PolicyCondition, RowFilter};
+use crate::token::on_deep_stack;
+use crate::{Catalog, Dialect, SqlError, TableColumn, TableInfo};
+
+/// A condition is parsed at each use. So many of its tokens count as one expression of the statement.
+const TOKENS_PER_EXPRESSION: usize = 4;
+/// The binder keeps a slot for each ID, so it cannot begin with an arbitrary one.
+const MAX_FIRST_ID: u32 = 1 << 20;
+
+/// A table whose policies are being bound, with the columns of its scan.
+#[derive(Default)]
+pub(super) struct Filtered {
+    name: String,
+    ordinals: Vec<usize>,
+    fields: Vec<Field>,
+}
+
+impl Filtered {
+    fn of(name: &str, scan: &Plan) -> Filtered {
+        let mut table = Filtered { name: name.to_owned(), ..Filtered::default() };
+        scan.walk(&mut |plan| {
+            if let Node::Scan(scan) = &plan.node {
+                (table.ordinals, table.fields) = scan.columns.iter().map(|own| (own.ordinal as usize, own.field.clone())).unzip();
+            }
+        });
+        table
+    }
+}
+
+impl Queries<'_, '_> {
+    /// The rows of a table that pass a filter. `rows` is its scan.
+    pub(super) fn visible_rows(&mut self, table: &str, rows: Relation, filter: &RowFilter) -> Result<Relation, SqlError> {
+        let Relation { plan, columns } = rows;
+        let first = plan.fields().first().map(|field| field.id);
+        let (table, scope) = (Filtered::of(table, &plan), table_scope(text::TABLE, &columns, false));
+        let (plan, _) = self.apart_from_statement(table, filter.clock, scope, |binder| binder.filtered(plan, filter))?;
+        self.columns.filtered_later.extend(first.filter(|_| !is_filtered_by_scan(&plan)));
+        Ok(Relation { plan: barrier::above(plan), columns })
+    }
+
+    fn filtered(&mut self, mut plan: Plan, filter: &RowFilter) -> Result<Plan, SqlError> {
+        let (mut required, mut permissive): (Vec<_>, Vec<_>) = filter.policies.iter().partition(|policy| policy.restrictive);
+        if permissive.len() == 1 {
+            // By itself, a condition with a subquery can become a semi join.
+            required.insert(0, permissive.remove(0));
+        } else {
+            let mut conditions = vec![];
+            for policy in permissive {
+                conditions.push(self.in_policy(policy, |binder, written| {
+                    let condition = binder.expressions().condition(written)?;
+                    Ok(mysql::checked_filter(binder, condition))
+                })?);
+            }
+            let waiting = take(&mut self.scopes.current()?.waiting);
+            plan = self.plans().kept(plan, balanced(BinaryOp::Or, conditions).unwrap_or_else(|| boolean(false)), waiting);
+        }
+        for policy in required {
+            plan = self.in_policy(policy, |binder, written| binder.restricted(plan, written))?;
+        }
+        Ok(plan)
+    }
+
+    /// Binds the policies of a table in `scope`, which is all that they see of the statement.
+    fn apart_from_statement<T>(
+        &mut self,
+        table: Filtered,
+        clock: Option<i64>,
+        scope: Scope,
+        bind: impl FnOnce(&mut Self) -> Result<T, SqlError>,
+    ) -> Result<(T, Option<Scope>), SqlError> {
+        if self.namespace.filtered.iter().any(|outer| outer.name == table.name) {
+            return Err(SqlError::new(format!("the row policies of table '{}' are recursive", shown(&table.name))));
+        }
+        let scopes = &mut *self.scopes;
+        let outside = (
+            replace(&mut scopes.stack, vec![scope]),
+            take(&mut scopes.named),
+            take(&mut scopes.rounds),
+            take(&mut scopes.values),
+        );
+        let search_path = replace(&mut self.namespace.search_path, SearchPath::StoredView);
+        let database = replace(&mut self.namespace.database, TableName::decode(&table.name).database.map(str::to_owned));
+        let settings = self.settings.enter_policies(clock);
+        self.namespace.filtered.push(Rc::new(table));
+        self.namespace.views += 1;
+        let bound = bind(self).map(|bound| (bound, self.scopes.pop()));
+        self.namespace.views -= 1;
+        self.namespace.filtered.pop();
+        self.settings.leave_policies(settings);
+        (self.namespace.database, self.namespace.search_path) = (database, search_path);
+        (self.scopes.stack, self.scopes.named, self.scopes.rounds, self.scopes.values) = outside;
+        bound
+    }
+
+    /// Parses one condition and binds it with its own settings.
+    fn in_policy<T>(
+        &mut self,
+        policy: &PolicyCondition,
+        bind: impl FnOnce(&mut Self, &Ast) -> Result<T, SqlError>,
+    ) -> Result<T, SqlError> {
+        let StoredSql { text, dialect, native_types, .. } = StoredSql::decode(&policy.condition);
+        let tokens = template::view_tokens(text, dialect)?;
+        let table = self.namespace.filtered.last().cloned().unwrap_or_default();
+        let written = replace(&mut self.context.tokens, dialect.is_mysql().then(|| tokens.as_slice().into()));
+        (self.settings.dialect, self.settings.native_types) = (dialect, native_types);
+        // The scan has declared its columns for the dialect of the reader.
+        let declared = (take(&mut self.columns.years), take(&mut self.columns.precisions));
+        self.note_declared_precisions(&table.name, &table.ordinals, &table.fields);
+        mysql::note_years(self, &table.name, &table.ordinals, &table.fields);
+        let bound = on_deep_stack(&tokens, || {
+            self.budget.charge(tokens.len() / TOKENS_PER_EXPRESSION, self.columns)?;
+            let condition = template::expr_of_tokens(&tokens)?;
+            zones::within(Some(policy.zone), || bind(self, &condition))
+        });
+        self.context.tokens = written;
+        (self.columns.years, self.columns.precisions) = declared;
+        let bound = bound.and_then(|bound| match self.settings.varies() {
+            true => Err(SqlError::unsupported("a volatile function, a system table or database() in a row policy")),
+            false => Ok(bound),
+        });
+        bound.map_err(|error| {
+            let message = format!("in row policy '{}' of table '{}': {}", policy.name, shown(&table.name), error.message);
+            SqlError { message, location: None, ..error }
+        })
+    }
+}
+
+/// The columns of a table under a qualifier. `bare`: they are found without it too.
+fn table_scope(table: &str, columns: &[Field], bare: bool) -> Scope {
+    let visible = |field: &Field| Visible {
+        database: None,
+        table: Some(table.to_owned()),
+        name: field.name.clone(),
+        value: column(field),
+        starred: false,
+        bare,
+    };
+    Scope::new(columns.iter().map(visible).collect(), Clause::Rows("WHERE"))
+}
+
+/// Whether all conditions of a plan will be filters of its scan, which evaluates those that may fail last.
+fn is_filtered_by_scan(plan: &Plan) -> bool {
+    match &plan.node {
+        Node::Scan(_) => true,
+        Node::Project { input, .. } => is_filtered_by_scan(input),
+        Node::Filter { input, predicate } => {
+            into_conjuncts(predicate.clone()).all(|part| !part.columns().is_empty()) && is_filtered_by_scan(input)
+        }
+        _ => false,
+    }
+}
+
+/// A barrier that no predicate passes.
+fn sealed(input: Plan) -> Plan {
+    Plan::new(Node::Limit { input: Box::new(input), fetch: Some(i64::MAX.unsigned_abs()), skip: 0 })
+}
+
+/// Seals the barriers above the policies that follow their scans, if the statement has a constant that may fail.
+///
+/// An ordinary barrier lets `secret = 'x' AND id = 1 / (SELECT 0)` into the scan, where it fails only if some row has that secret.
+/// `scans` are the first columns of those scans.
+pub(super) fn seal_barriers(query: &mut Query, scans: &[ColumnId]) {
+    if scans.is_empty() {
+        return;
+    }
+    let mut may_fail = false;
+    for plan in query.plans() {
+        plan.walk(&mut |node| {
+            node.expressions().into_iter().for_each(|expr| expr.walk(&mut |part| may_fail |= is_fallible_constant(part)));
+        });
+    }
+    if may_fail {
+        let mut scans = scans.iter().copied().collect();
+        query.plans_mut().into_iter().for_each(|plan| seal_lowest(plan, &mut scans));
+    }
+}
+
+/// Whether the root operator of an expression without columns may fail.
+fn is_fallible_constant(expr: &Expr) -> bool {
+    let is_annotation = matches!(expr, Expr::Function { function: Function::MySqlTime(MySqlTimeFunction::Precision), .. });
+    if is_annotation || expr.children().is_empty() || !expr.columns().is_empty() {
+        return false;
+    }
+    let is_literal = |operand: &Expr| matches!(operand, Expr::Literal(_));
+    let (mut by_row, has_only_literals) = (expr.clone(), expr.children().into_iter().all(is_literal));
+    for operand in by_row.children_mut().into_iter().filter(|operand| has_only_literals || !is_literal(operand)) {
+        *operand = Expr::Column(ColumnId(0), operand.data_type());
+    }
+    barrier::may_fail(&by_row, &|_| false)
+}
+
+fn seal_lowest(plan: &mut Plan, scans: &mut HashSet<ColumnId>) {
+    plan.inputs_mut().into_iter().for_each(|input| stoa_plan::stack::recurse(|| seal_lowest(input, scans)));
+    if let Node::Limit { input, fetch: None, skip: 0 } = &mut plan.node
+        && input.fields().first().is_some_and(|first| scans.remove(&first.id))
+    {
+        *plan = sealed(input.take());
+    }
+}
+
+/// Binds the test of rows that are about to be written. The plan scans [`CHANGED`], which has the columns of the table and then a row
+/// number, and returns the numbers of the rows that pass the filter.
+///
+/// # Errors
+/// If a condition is invalid.
+pub fn bind_row_check(table: &TableInfo, filter: &RowFilter, catalog: &dyn Catalog) -> Result<Query, SqlError> {
+    let mut info = TableInfo { shard_key: vec![], unique_keys: vec![], reference: false, ..table.clone() };
+    let ordinals = Vec::from_iter(text::ordinals(filter, table).into_iter().chain([table.columns.len()]));
+    info.columns.push(TableColumn::plain(ROW_COLUMN, DataType::UInt64, false));
+    let mut binder = Binder::new(catalog, Dialect::Stoa);
+    let mut rows = binder.queries().scan_columns(&info, &ordinals, false);
+    rows.plan.walk_mut(&mut |plan| {
+        if let Node::Scan(scan) = &mut plan.node {
+            CHANGED.clone_into(&mut scan.table);
+        }
+    });
+    let columns = Vec::from_iter(rows.columns.pop());
+    let plan = binder.queries().visible_rows(&table.name, rows, filter)?.plan;
+    Ok(binder.finish(Relation { plan, columns })?.0)
+}
+
+/// The lowest IDs that a plan does not use.
+#[derive(Clone, Copy, Debug)]
+pub struct FreeIds {
+    /// Of columns.
+    pub column: u32,
+    /// Of parameters.
+    pub parameter: u32,
+    /// Of shared subplans.
+    pub shared: u32,
+}
+
+/// Binds the visible rows of a table, to replace a scan in a plan that was not bound here. The root is a barrier, and the output has
+/// the stored columns at `ordinals`.
+///
+/// # Errors
+/// If a condition is invalid, a column does not exist, or the IDs are too large.
+pub fn bind_visible_scan(
+    table: &TableInfo,
+    ordinals: &[usize],
+    filter: &RowFilter,
+    free: FreeIds,
+    catalog: &dyn Catalog,
+) -> Result<Query, SqlError> {
+    if free.column.max(free.parameter).max(free.shared) > MAX_FIRST_ID {
+        return Err(SqlError::unsupported(format!("an ID above {MAX_FIRST_ID} in a plan over a table with row policies")));
+    }
+    if ordinals.iter().any(|ordinal| *ordinal >= table.columns.len()) {
+        return Err(SqlError::unsupported("reading row addresses of a table with row policies"));
+    }
+    let mut binder = Binder::new(catalog, Dialect::Stoa);
+    binder.columns.types.resize(free.column as usize, (DataType::Null, true));
+    binder.columns.parameters.resize(free.parameter as usize, (ColumnId(0), true));
+    while binder.subplans.next_number() + 1 < free.shared {}
+    let read: BTreeSet<usize> = text::ordinals(filter, table).into_iter().chain(ordinals.iter().copied()).chain([0]).collect();
+    let read = Vec::from_iter(read);
+    let rows = binder.queries().scan_columns(&TableInfo { unique_keys: vec![], ..table.clone() }, &read, false);
+    let scanned = rows.plan.fields();
+    let columns = ordinals.iter().map(|ordinal| scanned[read.partition_point(|other| other < ordinal)].clone()).collect();
+    let plan = binder.queries().visible_rows(&table.name, rows, filter)?.plan;
+    let is_in_scan = binder.columns.filtered_later.is_empty();
+    let mut query = binder.finish(Relation { plan, columns })?.0;
+    query.root = if is_in_scan { barrier::above(query.root.take()) } else { sealed(query.root.take()) };
+    Ok(query)
+}
