@@ -113,6 +113,7 @@ mod repeatability;
 mod resource_limits;
 mod restart;
 mod rolled_back;
+mod row_policies;
 mod rust_api;
 mod s3;
 mod scheduling;
