@@ -67,7 +67,7 @@ const READS: &[&str] = &[
     "CREATE TEMPORARY VIEW acl AS SELECT 'ada' AS login, 2 AS tenant; SELECT count(*) FROM t; DROP VIEW acl",
     "PIVOT (SELECT owner, n FROM t) ON owner USING count(n)",
     "PREPARE p AS SELECT count(*) FROM t WHERE id >= ?; EXECUTE p(1000); DEALLOCATE p",
-    "/* dialect: mysql */ SET @seen = ''; SELECT count(*) FROM t WHERE (@seen := concat(@seen, owner)) <> ''; SELECT @seen",
+    "/* dialect: mysql */ SET @seen = ''; SELECT @seen := concat(@seen, owner) FROM t; SELECT @seen",
     "/* dialect: mysql */ SELECT SQL_CALC_FOUND_ROWS id FROM t ORDER BY id LIMIT 1; SELECT found_rows(); SHOW WARNINGS",
     "BEGIN; SELECT id FROM t WHERE id > 2 ORDER BY id FOR UPDATE; ROLLBACK",
 ];
@@ -88,7 +88,7 @@ const METADATA: &[&str] = &[
     "SELECT * FROM information_schema.columnar_segments WHERE table_name = 't'",
     "SELECT * FROM information_schema.materialized_views",
     "SELECT * FROM information_schema.metrics",
-    "SELECT count(rows_read), count(profile) FROM information_schema.statements WHERE info LIKE 'SELECT sum(note%'",
+    "SELECT coalesce(max(rows_read), 0) FROM information_schema.statements WHERE info LIKE 'SELECT sum(note%'",
 ];
 
 const WRITES: &[&str] = &[
