@@ -162,8 +162,9 @@ fn settings(site: &Site) {
     assert_eq!(ada.ok("SELECT max(id) FROM stoa.t"), "1");
     ada.fails("INSERT INTO stoa.t VALUES (3, 'bob', '')", VIOLATION);
     ada.ok("INSERT INTO stoa.t VALUES (3, 'ada', '')");
-    boss.ok("CREATE TABLE other.e (id INT, at TIMESTAMPTZ, y YEAR); USE other");
-    boss.ok("INSERT INTO e VALUES (1, now(), 2024), (2, '2001-01-01 23:00:00+00', 2024)");
+    boss.ok("/* dialect: mysql mysql_column_types */ CREATE TABLE other.e (id INT, y YEAR)");
+    boss.ok("USE other; ALTER TABLE e ADD COLUMN at TIMESTAMPTZ");
+    boss.ok("INSERT INTO e VALUES (1, 2024, now()), (2, 2024, '2001-01-01 23:00:00+00')");
     for (policy, setting) in [
         ("CREATE OR REPLACE ROW POLICY p ON e USING at > now() - INTERVAL 1 DAY TO ALL", "SET timestamp = 978390000"),
         ("CREATE OR REPLACE ROW POLICY p ON e USING at::DATE > DATE '2001-01-01' TO ALL", "SET TIME ZONE '+09:00'"),
