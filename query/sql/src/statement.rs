@@ -11,6 +11,7 @@ mod limit;
 mod materialized_view;
 pub(crate) mod pipeline;
 mod recycle;
+pub(crate) mod row_policy;
 mod session;
 pub(crate) mod settings;
 mod show;
@@ -239,6 +240,8 @@ pub enum Statement {
         /// The file whose unloaded bytes are skipped.
         file: String,
     },
+    /// A statement about row policies.
+    RowPolicy(Box<row_policy::RowPolicyStatement>),
 }
 
 /// What is done with a savepoint of a transaction, which has a name.
@@ -294,6 +297,7 @@ impl Statement {
             Statement::CreateSequence(sequence) => vec![&mut sequence.name],
             Statement::Recycle(statement) => statement.table_names_mut(),
             Statement::SkipPipelineFile { name, .. } => vec![name],
+            Statement::RowPolicy(statement) => Vec::from_iter(statement.table_mut()),
             Statement::Pipeline(statement) => statement.names_mut(),
             Statement::MaterializedView(statement) => statement.names_mut(),
             Statement::Insert(Insert { table, .. })
@@ -356,6 +360,7 @@ impl Statement {
             | Statement::AlterKeys(..) => true,
             Statement::Admin(command) => command.effect() == Effect::Catalog,
             Statement::Recycle(statement) => !matches!(statement, Recycle::Show(_)),
+            Statement::RowPolicy(statement) => statement.is_ddl(),
             Statement::Pipeline(statement) => statement.changes_catalog(),
             Statement::MaterializedView(statement) => !matches!(statement, MaterializedViewStatement::Refresh { .. }),
             Statement::Query(_)

@@ -65,7 +65,9 @@ impl Requirements<'_> {
             // The session checks that its user is an administrator.
             Statement::Settings(_) => Ok(()),
             Statement::ShowMergeStatus { table: Some(table) } => self.check_described(table),
-            Statement::ShowMergeStatus { table: None } => self.account.check(Privilege::Cluster, &Scope::Everywhere),
+            Statement::ShowMergeStatus { table: None } | Statement::RowPolicy(_) => {
+                self.account.check(Privilege::Cluster, &Scope::Everywhere)
+            }
             Statement::Describe { name } => self.check_described(name),
             Statement::Show(show) => self.check_show(show),
             Statement::Copy(Copy::From(load)) => self.check_added(&load.table, load.on_duplicate),
