@@ -128,6 +128,9 @@ def check_programs(server: Server, reference: Server) -> None:
     recreate(reference, "bank", SCHEMA + PROGRAMS)
     recreate(server, "restored", call(["mariadb-dump", "--no-defaults", *reference.arguments(), "--routines", "--events", "bank"]))
     check_balance(server, "restored", "stored programs")
+    recreate(reference, "restored", call(["mariadb-dump", "--no-defaults", *server.arguments(), "--routines", "restored"]))
+    for target in (server, reference):
+        assert target.sql("SELECT MAX(amount), twice(4) FROM doubled", "restored")[0][1] == 8, "the function was not restored"
 
 
 @contextmanager

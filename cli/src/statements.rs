@@ -6,6 +6,7 @@ use std::path::PathBuf;
 
 use stoa_error::internal::Position;
 use stoa_error::{Failure, FailureKind};
+use stoa_sql::internal::awaits_function_end;
 
 use crate::copied_rows::CopiedRows;
 use crate::{Error, Result};
@@ -54,7 +55,8 @@ impl Statements {
             if !self.over {
                 end = self.scan.go_on(&self.buffer[before..]).map(|end| before + end);
             }
-            if let Some(end) = end {
+            let is_in_function = |end: &usize| std::str::from_utf8(&self.buffer[..*end]).is_ok_and(awaits_function_end);
+            if let Some(end) = end.filter(|end| !is_in_function(end)) {
                 return self.part(end).map(Some);
             }
         }

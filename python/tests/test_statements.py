@@ -10,6 +10,7 @@ import stoa
 CASES = Path(__file__).parents[2] / "ci/statements.txt"
 SETUP = """CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT INTO t VALUES (1, 10), (2, 20); CREATE TABLE spare (a INT);
 CREATE MATERIALIZED VIEW m AS SELECT sum(n) AS total FROM t;
+CREATE FUNCTION f() RETURNS INT RETURN 1;
 CREATE VIEW v AS SELECT 1 AS a; CREATE SEQUENCE s; SELECT setval('s', 1); CREATE SEQUENCE unused; CREATE TABLE fed (id INT, n INT)"""
 PIPELINES = """CREATE PIPELINE p AS LOAD DATA FS '{files}/in.parquet' INTO TABLE fed FORMAT PARQUET;
 CREATE PIPELINE idle AS LOAD DATA FS '{files}/*.none' INTO TABLE fed"""
@@ -17,7 +18,7 @@ COLUMNS = "SELECT table_name, column_name FROM information_schema.COLUMNS WHERE 
 
 
 def snapshot(con: stoa.Connection) -> list[list[Any]]:
-    queries = ("SELECT * FROM t", "SELECT * FROM s", "SELECT * FROM fed", "SHOW DATABASES", "SHOW PIPELINES", COLUMNS)
+    queries = ("SELECT * FROM t", "SELECT * FROM s", "SELECT * FROM fed", "SHOW DATABASES", "SHOW PIPELINES", "SHOW FUNCTIONS", COLUMNS)
     return [sorted(con.execute(sql).fetchall()) for sql in queries]
 
 

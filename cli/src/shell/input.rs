@@ -139,7 +139,7 @@ fn ends_statement(text: &str) -> bool {
             c => last = c,
         }
     }
-    last == ';'
+    last == ';' && !stoa_sql::internal::awaits_function_end(text)
 }
 
 #[cfg(test)]
@@ -151,6 +151,8 @@ mod tests {
         assert!(ends_statement("select 1;"));
         assert!(ends_statement("select ';' ; -- done;"));
         assert!(!ends_statement("select 1"));
+        assert!(!ends_statement("create function f() returns int as begin return 1;"));
+        assert!(ends_statement("create function f() returns int as begin return 1;\nend;"));
         assert!(!ends_statement("select ';"));
         assert!(!ends_statement("select 1 -- ;"));
         assert!(ends_statement("select 1 /* don't; */; /**/"));

@@ -123,6 +123,7 @@ mod simulation;
 mod slow_nodes;
 mod small_disk;
 mod split;
+mod sql_functions;
 mod staging;
 mod statement_calls;
 mod streaming;

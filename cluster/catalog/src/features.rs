@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 use stoa_replication::FeatureLevel;
+use stoa_schema::names::TableName;
 
 use crate::placement::THIRD_GROUP;
 use crate::{Catalog, CatalogError, Command, NodeId};
@@ -22,6 +23,7 @@ impl Command {
             {
                 FeatureLevel::V2
             }
+            Command::CreateView { name, .. } if TableName::decode(name).needs_version_5() => FeatureLevel::V2,
             Command::SetTtlClock(_)
             | Command::SetCollation { .. }
             | Command::SetRedundancy { .. }

@@ -139,7 +139,9 @@ fn planned(catalog: &Catalog, name: &str, definitions: &Definitions) -> Result<D
         catalog.require(FeatureLevel::V1, "a collation").map_err(invalid)?;
     }
     if definitions.needs_version_5() {
-        catalog.require(FeatureLevel::V2, "a global key, a unique key on JSON or a collation of version 2").map_err(invalid)?;
+        catalog
+            .require(FeatureLevel::V2, "a function, a global key, a unique key on JSON or a collation of version 2")
+            .map_err(invalid)?;
     }
     let restored = |def: &TableDef| Definition::new(def.clone().restored());
     let tables = definitions.tables.iter().map(|table| (table.table().name.to_lowercase(), restored(table.table())));

@@ -131,6 +131,7 @@ impl Definitions {
     pub fn needs_version_5(&self) -> bool {
         let mut texts = self.views.iter().map(|(_, sql)| sql).chain(&self.collation);
         self.tables.iter().any(|table| table.table().needs_version_5())
+            || self.views.iter().any(|(name, _)| stoa_plan::names::TableName::decode(name).needs_version_5())
             || texts.any(|text| stoa_plan::Collation::is_version_2_in(text))
     }
 

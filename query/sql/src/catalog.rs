@@ -34,6 +34,17 @@ pub trait Catalog: Send + Sync {
     fn may_read_stored(&self, name: &str) -> Result<(), SqlError> {
         self.may_read(name)
     }
+    /// The stored text of the SQL function with this key. [`Catalog::may_read_stored`] tells whether it may be called.
+    #[doc(hidden)]
+    fn function(&self, key: &str) -> Option<String> {
+        let _ = key;
+        None
+    }
+    /// What is being bound, if that cannot call SQL functions, such as "a materialized view".
+    #[doc(hidden)]
+    fn refuses_functions(&self) -> Option<&'static str> {
+        None
+    }
     /// Whether a qualifier in lower case is an alias of the current database, as `public` is in `public.t`.
     fn is_default_schema(&self, qualifier: &str) -> bool {
         let _ = qualifier;

@@ -5,9 +5,14 @@ pub use stoa_functions::internal::{CastDialect, CastRules, Misfit};
 pub use crate::bind::{
     BoundMerge, BoundStream, StepKind, bind_export, bind_merge_steps, bind_stream, bind_table_rows, external_type, literal_bytes,
 };
+pub use crate::bind::{CheckedFunction, check_function};
 pub use crate::dialect::stored::{StoredRules, StoredSql};
 pub use crate::literals::LiteralRows;
 pub use crate::parameters::Parameters;
+pub use crate::parse::functions::awaits_function_end;
+pub use crate::statement::function::{
+    FunctionAction, FunctionDefinition, FunctionParameter, FunctionStatement, ValueType, function_name, shown_function,
+};
 pub use crate::statement::pipeline::StreamClauses;
 pub use crate::types::cast_types;
 pub use crate::variables::{

@@ -59,6 +59,10 @@ impl Catalog for OneTable<'_> {
         None
     }
 
+    fn refuses_functions(&self) -> Option<&'static str> {
+        Some("a default, generated column, constraint or index")
+    }
+
     fn names(&self) -> Vec<String> {
         Vec::new()
     }

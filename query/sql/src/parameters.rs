@@ -11,6 +11,7 @@ use sqlparser::tokenizer::{Location, Span};
 use stoa_functions::Zone;
 use stoa_plan::{BinaryOp, DataType, Literal, ParameterId};
 
+use crate::statement::function::ValueType;
 use crate::{Dialect, Shape, Variable};
 
 /// The ids of lifted parameters begin here; below are those of subqueries.
@@ -36,6 +37,8 @@ pub(crate) enum Prefix {
     Minus,
     /// `DATE '...'`.
     Type(Box<SqlType>),
+    /// It is passed to a parameter of a SQL function, which has this type and dialect.
+    Argument(Arc<ValueType>, Dialect),
 }
 
 /// Where the value of a parameter comes from.

@@ -4,7 +4,7 @@ use stoa_plan::names::qualified;
 
 use crate::{Catalog, CatalogEntry};
 
-/// Views may name views, so deep.
+/// The most views and functions that may be nested.
 pub(crate) const MAX_VIEW_DEPTH: u32 = 32;
 
 /// Where names are looked up.
@@ -31,13 +31,24 @@ pub(crate) struct Resolved {
 impl SearchPath {
     /// Looks up `[qualifier.]name`. `database` is that of the enclosing view, unless it is the session's.
     pub(crate) fn resolve(self, catalog: &dyn Catalog, database: Option<&str>, qualifier: Option<&str>, name: &str) -> Resolved {
+        let (name, is_stored) = self.key(catalog, database, qualifier, name);
+        let own = if is_stored { None } else { catalog.temporary_relation(&name) };
+        Resolved { temporary: own.is_some(), entry: own.or_else(|| catalog.stored_relation(&name)), name }
+    }
+
+    /// The key of such a name in the catalog, and whether only a stored object can have it.
+    pub(crate) fn key(
+        self,
+        catalog: &dyn Catalog,
+        database: Option<&str>,
+        qualifier: Option<&str>,
+        name: &str,
+    ) -> (String, bool) {
         let is_stored = matches!(self, SearchPath::StoredView | SearchPath::InvokerView);
         // The default schemas of a stored view were resolved when it was created.
         let in_schema = !is_stored && qualifier.is_some_and(|schema| catalog.is_default_schema(&schema.to_lowercase()));
         let database = qualifier.filter(|_| !in_schema).or(database);
-        let name = database.map_or_else(|| name.to_owned(), |database| qualified(database, name));
-        let own = if in_schema || is_stored { None } else { catalog.temporary_relation(&name) };
-        Resolved { temporary: own.is_some(), entry: own.or_else(|| catalog.stored_relation(&name)), name }
+        (database.map_or_else(|| name.to_owned(), |database| qualified(database, name)), in_schema || is_stored)
     }
 
     /// The search path of the query of a view.

@@ -6,6 +6,7 @@ mod copy;
 mod create;
 mod declare;
 mod dumps;
+pub(crate) mod function;
 mod isolation;
 mod limit;
 mod materialized_view;
@@ -208,6 +209,8 @@ pub enum Statement {
     Recycle(Recycle),
     /// A statement about pipelines.
     Pipeline(Box<pipeline::PipelineStatement>),
+    /// A statement about a SQL function.
+    Function(Box<function::FunctionStatement>),
     /// A statement about materialized views.
     MaterializedView(MaterializedViewStatement),
     /// `DROP TABLE ... CASCADE`, which also drops the materialized views that read the tables.
@@ -291,6 +294,7 @@ impl Statement {
             Statement::Recycle(statement) => statement.table_names_mut(),
             Statement::SkipPipelineFile { name, .. } => vec![name],
             Statement::Pipeline(statement) => statement.names_mut(),
+            Statement::Function(statement) => vec![&mut statement.key],
             Statement::MaterializedView(statement) => statement.names_mut(),
             Statement::Insert(Insert { table, .. })
             | Statement::Update(Update { table, .. })
@@ -352,6 +356,7 @@ impl Statement {
             Statement::Admin(command) => command.effect() == Effect::Catalog,
             Statement::Recycle(statement) => !matches!(statement, Recycle::Show(_)),
             Statement::Pipeline(statement) => statement.changes_catalog(),
+            Statement::Function(statement) => statement.access() == Access::Ddl,
             Statement::MaterializedView(statement) => !matches!(statement, MaterializedViewStatement::Refresh { .. }),
             Statement::Query(_)
             | Statement::SkipPipelineFile { .. }

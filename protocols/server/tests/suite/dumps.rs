@@ -80,9 +80,35 @@ fn stored_programs_are_refused_or_skipped() {
          a CREATE PROCEDURE p() BEGIN SELECT 1; DELETE FROM t => error 1064
          a USING stoa CREATE PROCEDURE p() BEGIN SELECT 1; DELETE FROM t; END => error 1235
          a DROP TRIGGER IF EXISTS g; ALTER EVENT e DO BEGIN DO 1; DELETE FROM t; END
-         a CREATE FUNCTION f() RETURNS INT RETURN 1; CREATE VIEW w AS SELECT f(); SELECT @@warning_count => 1
+         a CREATE FUNCTION f() RETURNS INT BEGIN DO 1; RETURN 1; END; CREATE VIEW w AS SELECT f(); SELECT @@warning_count => 1
+         a CREATE FUNCTION g() RETURNS INT RETURN f(); CREATE VIEW w AS SELECT g(); SELECT @@warning_count => 1
+         a CREATE OR REPLACE FUNCTION g() RETURNS INT BEGIN DO 1; RETURN 1; END => error 1235
+         a CREATE FUNCTION h() RETURNS INT RETURN missing => error 1054
+         a SET foreign_key_checks = 0; CREATE FUNCTION h() RETURNS INT RETURN missing; SELECT @@warning_count => 1
          a SELECT count(*) FROM t => 1",
     );
+}
+
+#[test]
+fn functions_survive_show_create() {
+    let server = serve("");
+    let mut client = Client::new(server.listener.address());
+    let definition = r"/*!50003 CREATE*/ /*!50020 DEFINER=`root`@`localhost`*/ /*!50003 FUNCTION `f`(`a b` VARCHAR(9) CHARSET utf8mb4 \
+        COLLATE utf8mb4_general_ci, n CHAR(2) DEFAULT 'x') RETURNS varchar(20) DETERMINISTIC SQL SECURITY INVOKER COMMENT 'it\'s' \
+        BEGIN RETURN concat(`a b` = 'A', '\\', n); END */";
+    script(&mut client, &definition.replace("\\\n", ""));
+    script(&mut client, "CREATE FUNCTION g(a INT) RETURNS TABLE DIALECT STOA AS RETURN SELECT a || 1 AS b");
+    let calls = r"SELECT f('a'), b FROM g(2) => 1\x 21";
+    for name in ["f", "g"] {
+        script(&mut client, calls);
+        let show = format!("SHOW CREATE FUNCTION {name}");
+        let shown = client.results(&show).unwrap();
+        client.results(&format!("DROP FUNCTION {name}; {}", shown[0][0][2].as_deref().unwrap())).unwrap();
+        assert_eq!(client.results(&show).unwrap(), shown);
+    }
+    script(&mut client, calls);
+    let listed = client.results("SHOW FUNCTION STATUS LIKE 'g'").unwrap();
+    assert_eq!(listed[0].iter().map(|row| row[1].as_deref()).collect::<Vec<_>>(), [Some("g")]);
 }
 
 #[test]

@@ -5,9 +5,11 @@ pub(crate) mod requirements;
 
 use stoa_exec::Progress;
 use stoa_plan::Query;
+use stoa_plan::names::TableName;
 use stoa_sql::Statement;
+use stoa_sql::internal::function_name;
 
-use crate::{Result, Store};
+use crate::{Error, Result, Store};
 
 /// Checks what the user of a store may do.
 pub(crate) struct Authorizer<'a> {
@@ -20,9 +22,19 @@ impl Authorizer<'_> {
         self.store.deployment().check_login()
     }
 
-    /// Checks that the user may read a stored table or view.
+    /// Checks that the user may read a stored table or view, or call a function.
     pub(crate) fn check_read(&self, name: &str) -> Result<()> {
-        self.store.deployment().check_read(name)
+        match (self.store.deployment().check_read(name), function_name(name)) {
+            (Err(Error::Denied(_)), Some(own)) if self.check_login().is_ok() => {
+                let function = format!("{}.{own}", TableName::decode(name).database_or(self.store.database_name()));
+                let user = self.store.deployment().user_name();
+                let way_out = format!("GRANT EXECUTE ON FUNCTION {function} TO '{user}'");
+                Err(Error::Denied(format!(
+                    "permission denied: user '{user}' may not use EXECUTE on function {function}; run {way_out}"
+                )))
+            }
+            (checked, _) => checked,
+        }
     }
 
     /// Checks that the user may lock rows of a table.

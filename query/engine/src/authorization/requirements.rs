@@ -3,6 +3,7 @@
 use stoa_admin::{AdminCommand, LockScope, UserCommand};
 use stoa_catalog::{Privilege, Scope};
 use stoa_plan::names::TableName;
+use stoa_sql::internal::FunctionAction;
 use stoa_sql::{
     AlterTable, ColumnDef, Computed, Copy, CreateTable, DroppedKind, MaterializedViewStatement, Merge, OnDuplicate,
     PipelineStatement, Recycle, Show, Shown, Statement,
@@ -30,6 +31,12 @@ impl Requirements<'_> {
             Statement::ShowTables | Statement::Use { .. } | Statement::CreateTemporaryView { .. } => Ok(()),
             Statement::CreateTable(table) | Statement::CreateTableAs { table, .. } => self.check_create_table(table),
             Statement::CreateView { name, or_replace, .. } => self.check_create_view(name, *or_replace),
+            Statement::Function(statement) => match statement.action {
+                FunctionAction::Create { or_replace, .. } => self.check_create_view(&statement.key, or_replace),
+                FunctionAction::Drop { .. } => self.account.check_table(Privilege::Drop, &statement.key),
+                // It is checked like a call.
+                FunctionAction::ShowCreate => Ok(()),
+            },
             Statement::MaterializedView(statement) => self.check_materialized_view(statement),
             Statement::CreateSequence(sequence) => self.account.check(Privilege::Create, &self.place(&sequence.name)),
             Statement::DropTable { names, .. }

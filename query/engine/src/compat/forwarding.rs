@@ -62,7 +62,9 @@ impl Ddl<'_> {
 
     /// Has the leader of a cluster run DDL, and returns its outcome and the number of changed rows; `None` if it runs here.
     pub(crate) fn forward_as_text(&self, statement: &Statement, text: &str, cancel: &CancelToken) -> Result<Forwarded> {
-        self.writes.store().text_forwarder().map_or(Ok(None), |leader| self.forward(leader.0, statement, text, cancel))
+        // No function exists at that level, and the leader may not know the statement.
+        let leader = self.writes.store().text_forwarder().filter(|_| !matches!(statement, Statement::Function(_)));
+        leader.map_or(Ok(None), |leader| self.forward(leader.0, statement, text, cancel))
     }
 
     /// As [`Ddl::forward_as_text`], for a statement that has failed here. Earlier releases read the files of CREATE TABLE AS on the

@@ -12,6 +12,7 @@ pub(crate) mod definition;
 mod distribution;
 pub(crate) mod drop;
 mod foreign_keys;
+pub(crate) mod functions;
 pub(crate) mod indexes;
 pub(crate) mod log;
 pub(crate) mod materialized_views;

@@ -30,12 +30,15 @@ pub(crate) fn create_view(writes: &Writes, name: &str, query: &QueryText, or_rep
 }
 
 pub(super) fn warn_of_definer(writes: &Writes, query: &QueryText) {
-    let as_invoker = query.view_security.as_invoker == Some(true);
-    if query.view_security.names_definer && !as_invoker && writes.store().deployment().has_accounts() {
-        writes
-            .cx()
-            .diagnostics
-            .warn("DEFINER is ignored: the privileges of that account do not limit what the view reads".to_owned());
+    if query.view_security.names_definer && query.view_security.as_invoker != Some(true) {
+        warn_of_ignored_definer(writes, "view");
+    }
+}
+
+pub(super) fn warn_of_ignored_definer(writes: &Writes, kind: &str) {
+    if writes.store().deployment().has_accounts() {
+        let warning = format!("DEFINER is ignored: the privileges of that account do not limit what the {kind} reads");
+        writes.cx().diagnostics.warn(warning);
     }
 }
 

@@ -120,3 +120,8 @@ fn row(source: &Source<'_>, (database, table): (&str, &str), at: u64, declared: 
     ]);
     row
 }
+
+/// The values from DATA_TYPE to COLUMN_TYPE, by which ROUTINES and PARAMETERS describe a type too.
+pub(super) fn type_values(source: &Source<'_>, declared: ColumnType<'_>) -> Row {
+    row(source, ("", ""), 0, declared, &Column::default()).drain(7..16).collect()
+}

@@ -1,4 +1,4 @@
-//! Tables whose rows are always the same, and the columns of those that have none: there are no routines, triggers and events.
+//! Tables whose rows are always the same, and the columns of those that have none: there are no triggers and events.
 
 use super::{CHARACTERS, Rows, Source, number, text, texts};
 

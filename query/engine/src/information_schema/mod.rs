@@ -16,6 +16,7 @@ pub(crate) mod next_value;
 mod nodes;
 mod pipelines;
 mod results;
+mod routines;
 mod streamed;
 mod tables;
 mod ttl;
@@ -35,6 +36,7 @@ use crate::{Result, Store};
 
 pub(crate) use create::{create_table, create_view};
 pub(crate) use results::describe_result;
+pub(crate) use routines::show_create_function;
 pub(crate) use streamed::{is_streamed, streamed_table};
 pub use users::{ClientProcess, Clients, Granted};
 
@@ -73,7 +75,7 @@ const TABLES: &[Definition] = &[
     ("MATERIALIZED_VIEWS", materialized_views::COLUMNS, materialized_views::rows),
     ("METADATA_LOCK_INFO", locks::HELD, locks::held),
     ("METRICS", nodes::METRICS, nodes::metrics),
-    ("PARAMETERS", fixed::PARAMETERS, nothing),
+    ("PARAMETERS", fixed::PARAMETERS, routines::parameters),
     ("PARTITIONS", tables::PARTITIONS, tables::partitions),
     ("PIPELINES", pipelines::PIPELINES, pipelines::pipelines),
     ("PIPELINES_CURSORS", pipelines::CURSORS, |source| streamed::collect(source, pipelines::cursors)),
@@ -83,7 +85,7 @@ const TABLES: &[Definition] = &[
     ("PROCESSLIST", "#ID USER HOST DB COMMAND #TIME STATE INFO ~PROGRESS ~TIME_MS RESOURCE_POOL", users::processes),
     ("REFERENTIAL_CONSTRAINTS", keys::REFERENTIAL, keys::referential),
     ("RESOURCE_POOLS", users::RESOURCE_POOLS, users::resource_pools),
-    ("ROUTINES", fixed::ROUTINES, nothing),
+    ("ROUTINES", fixed::ROUTINES, routines::routines),
     (
         "SCHEMATA",
         "CATALOG_NAME SCHEMA_NAME DEFAULT_CHARACTER_SET_NAME DEFAULT_COLLATION_NAME SQL_PATH DEFAULT_ENCRYPTION",

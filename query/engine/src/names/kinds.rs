@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use stoa_columnstore::{MaterializedView, TableDef, TableKind};
 use stoa_error::Cause;
-use stoa_plan::names::{TableName, shown, without_tags};
+use stoa_plan::names::{LocalName, TableName, shown, without_tags};
 use stoa_sql::SqlError;
 
 use crate::names::same_name;
@@ -75,8 +75,13 @@ pub(crate) fn is_listed(store: &dyn Store, name: &str) -> bool {
         TableKind::Sequence { .. } | TableKind::Pipeline | TableKind::GlobalKey | TableKind::IngestKeys => false,
     });
     let decoded = TableName::decode(name);
-    let is_hidden = decoded.is_temporary() || decoded.is_dropped() || decoded.is_pipeline();
+    let is_hidden = decoded.is_temporary() || decoded.is_dropped() || decoded.is_pipeline() || !is_relation_name(name);
     is_relation && !is_hidden && store.deployment().lists(name)
+}
+
+/// Whether a key can be that of a table or view. Other objects are stored among the views too.
+pub(crate) fn is_relation_name(name: &str) -> bool {
+    !matches!(TableName::decode(name).local(), LocalName::Function(_) | LocalName::Accounts)
 }
 
 /// The materialized views of a database, each after its fact table, whether or not the user may see them.

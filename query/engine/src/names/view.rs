@@ -12,6 +12,7 @@ use stoa_sql::{
 
 use super::kinds::is_listed;
 use super::temporary::Temporary;
+use crate::authorization::Authorizer;
 use crate::store::statistics::StoreStatistics;
 use crate::{Clients, Error, Result, Store, information_schema};
 
@@ -145,11 +146,15 @@ impl Catalog for View<'_> {
     fn stored_relation(&self, name: &str) -> Option<CatalogEntry> {
         let table =
             self.store.table(name).filter(|def| super::kinds::is_readable(def)).map(|def| CatalogEntry::Table(table_info(&def)));
-        table.or_else(|| self.store.view(name).map(CatalogEntry::View))
+        table.or_else(|| self.store.view(name).filter(|_| super::kinds::is_relation_name(name)).map(CatalogEntry::View))
+    }
+
+    fn function(&self, key: &str) -> Option<String> {
+        self.store.view(key)
     }
 
     fn may_read_stored(&self, name: &str) -> std::result::Result<(), SqlError> {
-        self.store.deployment().check_read(name).map_err(Error::into_sql)
+        Authorizer { store: self.store }.check_read(name).map_err(Error::into_sql)
     }
 
     fn is_default_schema(&self, qualifier: &str) -> bool {
@@ -161,9 +166,10 @@ impl Catalog for View<'_> {
         information_schema::table(self, name, wanted).map_err(Error::into_sql)
     }
 
-    /// By itself it only describes views.
+    /// By itself it only describes views. The functions that they call may read any variable.
     fn variable(&self, variable: &stoa_sql::Variable) -> std::result::Result<stoa_plan::Literal, SqlError> {
-        stoa_sql::internal::unknown_value(variable)
+        let unknown = stoa_plan::Literal { ty: DataType::Null, value: stoa_plan::Value::Null };
+        Ok(stoa_sql::internal::unknown_value(variable).unwrap_or(unknown))
     }
 
     fn session(&self) -> SessionNames {

@@ -192,6 +192,7 @@ impl Dispatcher {
                 done(drop_cascade(self.store(), names, *if_exists, *purge, cancel)?)
             }
             Statement::MaterializedView(statement) => done(materialized_views::run(self.writes(), statement, cancel)?),
+            Statement::Function(statement) => self.run_function_statement(statement, cancel),
             Statement::Recycle(statement) => recycle::run(self.writes(), statement, cancel),
             Statement::Pipeline(statement) => self.run_pipeline_statement(statement, cancel),
             Statement::SkipPipelineFile { name, file } => self.skip_pipeline_file(name, file, cancel),

@@ -10,6 +10,7 @@ mod dispatch;
 mod explain;
 #[cfg(test)]
 mod expression_limit_tests;
+mod functions;
 pub(crate) mod ingest;
 mod named;
 pub(crate) mod pipelines;
@@ -56,7 +57,7 @@ struct Dispatcher {
     used: Arc<Mutex<Option<Arc<dyn Store>>>>,
     /// Statements of PREPARE, by name.
     prepared: Arc<Mutex<BTreeMap<String, Arc<NamedStatement>>>>,
-    /// The stored functions and dependent views that were skipped, in lower case.
+    /// The stored functions and dependent views that were skipped or cannot be called yet, in lower case.
     skipped_objects: Arc<Mutex<BTreeSet<String>>>,
     /// Present in the copy that dispatches the outline of a cached statement.
     cached: Option<Arc<Invocation>>,

@@ -189,6 +189,8 @@ fn conditions(queries: &Queries, show: &Show, of: &'static str) -> Result<(Strin
     let mut rows = Listing::default();
     if !of.is_empty() {
         rows.equal.push((of, database.clone()));
+    } else if show.what == Shown::Functions && show.database.is_some() {
+        rows.equal.push(("ROUTINE_SCHEMA", database.clone()));
     }
     rows.equal_ignoring_case.extend(table.map(|table| ("TABLE_NAME", table.to_owned())));
     match show.what {

@@ -173,9 +173,10 @@ impl Dispatcher {
     /// A statement that parses only with its variables inlined, since a clause takes constants: `SHOW GRANTS FOR current_user()`.
     fn with_constants(&self, source: Source<'_>) -> Option<SourceBuf> {
         let inlined = stoa_sql::inline_variables(source, &self.queries().view()).ok()??;
-        // The parser refuses the variables of a materialized view on purpose.
-        let takes_constants =
-            |statement: &Statement| statement.access() != Access::Session && !matches!(statement, Statement::MaterializedView(_));
+        // The parser refuses the variables of a materialized view on purpose, and a function reads its own when it is called.
+        let takes_constants = |statement: &Statement| {
+            statement.access() != Access::Session && !matches!(statement, Statement::MaterializedView(_) | Statement::Function(_))
+        };
         matches!(&inlined.as_source().parse().ok()?[..], [one] if takes_constants(&one.statement)).then_some(inlined)
     }
 

@@ -2,7 +2,7 @@
 
 use stoa_error::Cause;
 use stoa_exec::CancelToken;
-use stoa_plan::names::{TableName, shown};
+use stoa_plan::names::{LocalName, TableName, shown};
 use stoa_sql::{ProgramKind, Statement, StoredProgram};
 
 use super::Dispatcher;
@@ -11,9 +11,18 @@ use crate::{Error, Result};
 impl Dispatcher {
     pub(super) fn skip_program(&self, program: &StoredProgram, cancel: &CancelToken) -> Result<()> {
         let (statement, name) = (format!("{} {}", program.verb, program.kind.keyword()), shown(&program.name));
+        let is_function = program.kind == ProgramKind::Function;
+        let body = if is_function && program.verb == "CREATE" { " with a body other than one RETURN" } else { "" };
+        let written = TableName::decode(&program.name);
+        // Skipping would leave the old definition in effect.
+        if is_function && self.store().view(&written.sibling(&LocalName::Function(written.table).encode())).is_some() {
+            let message = format!("{statement}{body} is not supported: replace or drop function '{name}'");
+            return Err(Error::Known(Cause::NotSupported, message));
+        }
         if !self.cx().variables.effective().skips_stored_programs {
-            let message =
-                format!("{statement} is not supported: SET mysql_skip_stored_programs = ON to skip '{name}' with a warning");
+            let message = format!(
+                "{statement}{body} is not supported: SET mysql_skip_stored_programs = ON to skip '{name}' with a warning"
+            );
             return Err(Error::Known(Cause::NotSupported, message));
         }
         self.transactions().commit_if_open(cancel)?;
@@ -23,7 +32,7 @@ impl Dispatcher {
             ProgramKind::Trigger => "it will not fire when its table changes",
             ProgramKind::Event => "it will never run",
         };
-        if program.kind == ProgramKind::Function {
+        if is_function {
             self.skipped_objects.lock().insert(TableName::decode(&program.name).folded());
         }
         self.report_skipped(format!("{statement} '{name}' was skipped: stored programs are not supported, so {consequence}"));
@@ -48,7 +57,7 @@ impl Dispatcher {
     }
 
     /// Clients that restore dumps do not show warnings by default, so the log gets them too.
-    fn report_skipped(&self, warning: String) {
+    pub(super) fn report_skipped(&self, warning: String) {
         tracing::warn!(database = self.store().database_name(), warning = warning.as_str(), "statement skipped");
         self.cx().diagnostics.warn(warning);
     }

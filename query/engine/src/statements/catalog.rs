@@ -88,6 +88,11 @@ impl Catalog for WithFiles<'_> {
         }
     }
 
+    fn function(&self, key: &str) -> Option<String> {
+        self.depend_on(key);
+        self.view.function(key)
+    }
+
     fn may_read_stored(&self, name: &str) -> std::result::Result<(), SqlError> {
         self.require_read(name);
         if self.files.opened(name).is_some() { Ok(()) } else { self.view.may_read_stored(name) }

@@ -32,6 +32,10 @@ pub(crate) fn between(
         Statement::CreateView { or_replace, .. }
         | Statement::MaterializedView(stoa_sql::MaterializedViewStatement::Create { or_replace, .. }) => *or_replace,
         Statement::CreateSequence(_) => false,
+        Statement::Function(statement) => {
+            !matches!(statement.action, stoa_sql::internal::FunctionAction::Create { or_replace: false, .. })
+                && transactions.store().view(&statement.key).is_some()
+        }
         Statement::Pipeline(statement) => !matches!(**statement, stoa_sql::PipelineStatement::Create { or_replace: false, .. }),
         Statement::Alter(alter) | Statement::AlterKeys(alter, _) => !std::iter::once(&alter.change).chain(&alter.more).all(adds),
         _ => true,

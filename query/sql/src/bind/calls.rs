@@ -37,6 +37,11 @@ impl Expressions<'_, '_> {
                 SqlError::at(format!("function '{}' does not exist", name.value), name.span.start).because(Cause::NoFunction)
             );
         }
+        if call.name.0.len() == 2
+            && let Some(found) = self.namespace.find_function(&call.name, self.settings)?
+        {
+            return self.stored_call(call, &found);
+        }
         if let Some(plain) = self.scopes.with_series_timestamp(call, self.columns)?.or_else(|| self.method(call)) {
             return self.function(&plain);
         }
@@ -82,7 +87,7 @@ impl Expressions<'_, '_> {
             return self.part_of_row(call);
         }
         if let Some(value) = self.functions().of_session(&name, call) {
-            return Ok(value);
+            return Ok(self.namespace.session_value(&name, value));
         }
         if let Some(dialect) = Dialect::of_call(&name) {
             return self.calls().in_dialect(dialect, call);
@@ -116,7 +121,7 @@ impl Expressions<'_, '_> {
             None if matches!(name.as_str(), "charset" | "coercibility" | "collation" | "collation_version") => {
                 self.calls().arguments(&name, call).and_then(|args| self.conversions().collation_property(&name, args))
             }
-            None => self.functions().pipeline_function(&name, call).unwrap_or_else(|| Err(no_function(&name))),
+            None => self.functions().pipeline_function(&name, call).unwrap_or_else(|| self.other_call(&name, call)),
         }
     }
 
@@ -441,7 +446,8 @@ pub(super) fn refuse_clauses(name: &str, call: &Call) -> Result<(), SqlError> {
     }
 }
 
-fn no_function(name: &str) -> SqlError {
+/// `refused_in`: what is being bound, if that cannot call SQL functions.
+pub(super) fn no_function(name: &str, refused_in: Option<&str>) -> SqlError {
     if let Some(defined) = super::DEFINED.iter().find(|defined| defined.name == name) {
         return SqlError::new(format!("wrong arguments for '{name}': expected {name}({})", defined.parameters.join(", ")));
     }
@@ -449,5 +455,6 @@ fn no_function(name: &str) -> SqlError {
     let scalar = scalar.flat_map(Function::names).filter(|name| !name.contains(' '));
     let all = scalar.chain(aggregates::names()).chain(super::DEFINED.iter().map(|defined| defined.name));
     let near = nearest(name, all).map(|near| format!("; did you mean '{near}'?"));
-    SqlError::new(format!("function '{name}' does not exist{}", near.unwrap_or_default())).because(Cause::NoFunction)
+    let place = refused_in.map(|place| format!(" in {place}, which can call only built-in functions")).unwrap_or_default();
+    SqlError::new(format!("function '{name}' does not exist{place}{}", near.unwrap_or_default())).because(Cause::NoFunction)
 }

@@ -244,6 +244,12 @@ impl Binder<'_> {
                 Prefix::Minus => numbers::negated(value).ok()?,
                 Prefix::Type(ty) if value.data_type() == DataType::Utf8 => self.conversions().typed_literal(value, ty).ok()?,
                 Prefix::Type(_) => return None,
+                Prefix::Argument(ty, dialect) => {
+                    let outside = std::mem::replace(&mut self.settings.dialect, *dialect);
+                    let value = super::sql_functions::converted(&mut self.plans(), value, ty, "");
+                    self.settings.dialect = outside;
+                    value.ok().filter(|value| constant(value).is_some())?
+                }
             };
         }
         Some(value)

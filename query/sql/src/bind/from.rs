@@ -34,7 +34,7 @@ impl Source {
 }
 
 /// The columns of a relation under a name.
-fn visible(relation: &Relation, table: Option<&str>) -> Vec<Visible> {
+pub(super) fn visible(relation: &Relation, table: Option<&str>) -> Vec<Visible> {
     let one = |field: &Field| Visible {
         database: None,
         table: table.map(str::to_owned),
@@ -94,6 +94,9 @@ impl Queries<'_, '_> {
 
     /// A join with a table that may read those to its left.
     fn beside(&mut self, left: Source, right: &TableFactor, how: &Joined<'_>) -> Result<Source, SqlError> {
+        if let Some(rows) = self.inline_table(right, &left.columns)? {
+            return self.join(left, rows, how);
+        }
         if let Some((call, numbered, alias)) = function(right)? {
             return self.beside_function(left, &call, numbered, alias, how, right);
         }
@@ -141,6 +144,9 @@ impl Queries<'_, '_> {
     /// A table by itself.
     fn factor(&mut self, factor: &TableFactor) -> Result<Source, SqlError> {
         clauses::of_table(factor)?;
+        if let Some(rows) = self.inline_table(factor, &[])? {
+            return Ok(rows);
+        }
         if let Some((call, numbered, alias)) = function(factor)? {
             let generated = self.expressions().generate(single_row(), &call, numbered, alias);
             let (generate, columns) = generated.map_err(|error| super::placed(error, factor))?;
@@ -317,6 +323,6 @@ fn function(factor: &TableFactor) -> Result<Option<FunctionInFrom<'_>>, SqlError
 fn is_lateral(table: &TableWithJoins) -> bool {
     let mut factors = std::iter::once(&table.relation).chain(table.joins.iter().map(|join| &join.relation));
     factors.any(|factor| {
-        matches!(factor, TableFactor::Derived { lateral: true, .. }) || function(factor).is_ok_and(|call| call.is_some())
+        matches!(factor, TableFactor::Derived { lateral: true, .. }) || !function(factor).is_ok_and(|call| call.is_none())
     })
 }

@@ -1,17 +1,18 @@
 //! The types that do the binding, from the lowest layer to the highest. Each borrows only the state that its job needs, so it can create
 //! those below it and no others.
 //!
-//! There are two ways up. [`Calls`] binds its arguments through [`Arguments`], and [`Expressions`] binds its subqueries through
+//! There are two ways up. [`Calls`] binds its arguments through [`Arguments`], and [`Expressions`] binds its subqueries and SQL functions through
 //! [`Subqueries`].
 
 use std::rc::Rc;
 use std::sync::Arc;
 
-use sqlparser::ast::{Expr as Ast, Query};
+use sqlparser::ast::{Expr as Ast, Function as Call, Query};
 use sqlparser::tokenizer::TokenWithSpan;
 use stoa_plan::Expr;
 
 use super::locking::FromTable;
+use super::sql_functions::Found;
 use super::user_variables::Assignments;
 use super::wide_tables::Mentions;
 use super::{Budget, Columns, Lifting, Namespace, Relation, Scopes, Settings, Subplans};
@@ -124,6 +125,7 @@ struct Enclosing<'b, 'a> {
 /// The callback from expressions to queries.
 trait Subqueries {
     fn bind(&mut self, enclosing: Enclosing<'_, '_>, query: &Query) -> Result<Relation, SqlError>;
+    fn inline(&mut self, enclosing: Enclosing<'_, '_>, call: &Call, function: &Found) -> Result<Expr, SqlError>;
 }
 
 /// Binds the syntax of expressions in the innermost scope.
@@ -142,11 +144,20 @@ pub(super) struct Expressions<'b, 'a> {
 impl<'a> Expressions<'_, 'a> {
     /// Binds a subquery.
     pub(super) fn query(&mut self, query: &Query) -> Result<Relation, SqlError> {
+        self.enclosing(|subqueries, enclosing| subqueries.bind(enclosing, query))
+    }
+
+    /// Replaces a call of a SQL function with its body.
+    pub(super) fn inline(&mut self, call: &Call, function: &Found) -> Result<Expr, SqlError> {
+        self.enclosing(|subqueries, enclosing| subqueries.inline(enclosing, call, function))
+    }
+
+    fn enclosing<T>(&mut self, bind: impl FnOnce(&mut dyn Subqueries, Enclosing<'_, '_>) -> T) -> T {
         self.assigning(
             None,
             |Expressions { settings, columns, budget, subplans, scopes, namespace, lifting, variables, subqueries }| {
                 let plans = Plans { settings, columns, budget, subplans };
-                subqueries.bind(Enclosing { plans, scopes, namespace, lifting, variables }, query)
+                bind(*subqueries, Enclosing { plans, scopes, namespace, lifting, variables })
             },
         )
     }
@@ -208,6 +219,12 @@ impl Subqueries for QueryContext {
     fn bind(&mut self, enclosing: Enclosing<'_, '_>, query: &Query) -> Result<Relation, SqlError> {
         let Enclosing { plans: Plans { settings, columns, budget, subplans }, scopes, namespace, lifting, variables } = enclosing;
         Queries { settings, columns, budget, subplans, scopes, namespace, lifting, variables, context: self }.query(query)
+    }
+
+    fn inline(&mut self, enclosing: Enclosing<'_, '_>, call: &Call, function: &Found) -> Result<Expr, SqlError> {
+        let Enclosing { plans: Plans { settings, columns, budget, subplans }, scopes, namespace, lifting, variables } = enclosing;
+        Queries { settings, columns, budget, subplans, scopes, namespace, lifting, variables, context: self }
+            .inline_scalar(call, function)
     }
 }
 

@@ -10,7 +10,8 @@
 //! | A column of the statement's result, or a default | no | yes |
 //! | Any other operand | no | dates and times, in a second attempt |
 //!
-//! The whole constant is lifted, so `ts > now() - INTERVAL 1 DAY` compares `ts` with one value, as scans need it.
+//! The whole constant is lifted, so `ts > now() - INTERVAL 1 DAY` compares `ts` with one value, as scans need it. A literal that is passed to a
+//! SQL function is lifted where the body reads it.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -25,7 +26,7 @@ use super::conversion::{constant, constant_mut, own_prefixes, pattern_has_prefix
 use super::scope::Clause;
 use super::{Conversions, Expressions, Lifter, numbered, zones};
 use crate::dialect::SqlMode;
-use crate::parameters::{Conversion, FIRST, Input, Lifted, Located, Operand, Parameters, Read, Record, Usage};
+use crate::parameters::{Conversion, FIRST, Input, Lifted, Located, Operand, Parameters, Prefix, Read, Record, Usage};
 use crate::shape::MAX_LITERALS;
 use crate::walk;
 
@@ -370,13 +371,20 @@ impl Lifter<'_> {
         value
     }
 
+    /// The number and the prefixes of the statement's literal that an expression consists of, or reads as the argument of a function.
+    pub(super) fn literal_of(&self, written: &Ast) -> Option<(Parameters, usize, Vec<Prefix>)> {
+        if let Some((at, prefixes)) = self.scopes.passed_literal(written, self.namespace.views) {
+            return Some((self.lifting.as_ref()?.parameters.clone(), at, prefixes));
+        }
+        let parameters = self.of_text()?;
+        let ((place, prefixes), record) = (prefixed_literal(written)?, parameters.record());
+        let at = record.find(place)?;
+        Some((parameters.clone(), at, own_prefixes(&record.text.shape.literals[at], &prefixes)?))
+    }
+
     fn lift_literal(&mut self, value: &mut Expr, written: &Ast, usage: Usage, digits: Option<u8>) -> bool {
-        let operand = |parameters: &Parameters| {
-            let ((place, prefixes), record) = (prefixed_literal(written)?, parameters.record());
-            let at = record.find(place)?;
-            Some(Operand::Literal(at, own_prefixes(&record.text.shape.literals[at], &prefixes)?))
-        };
-        let (Expr::Literal(Literal { ty, .. }), Some(operand)) = (&*value, self.of_text().and_then(operand)) else {
+        let operand = self.literal_of(written).map(|(_, at, prefixes)| Operand::Literal(at, prefixes));
+        let (Expr::Literal(Literal { ty, .. }), Some(operand)) = (&*value, operand) else {
             return false;
         };
         let (usage, ty) = match (*ty, digits) {
@@ -416,7 +424,8 @@ impl Lifter<'_> {
             };
             let mut columns = self.scopes.stack.iter().flat_map(super::scope::Scope::columns);
             let is_column = name.is_some_and(|name| columns.any(|column| column.name.eq_ignore_ascii_case(&name.value)));
-            if is_column { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            let is_argument = name.is_some_and(|name| self.scopes.is_argument(name, self.namespace.views));
+            if is_column || is_argument { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         };
         walk::expressions(written, find).is_break()
     }

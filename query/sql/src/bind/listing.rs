@@ -44,7 +44,8 @@ impl Listing<'_> {
             _ => vec![],
         };
         on_deep_stack(&written, || {
-            let filter = match (self.filter, self.columns.first()) {
+            // LIKE matches the name, which for routines follows the database.
+            let filter = match (self.filter, self.columns.get(usize::from(self.table == "ROUTINES"))) {
                 (Some(ShowFilter::Like(pattern)), Some((_, first))) => {
                     template::expr("lower($1) LIKE $2", &[&column(first), &text(&pattern.to_lowercase())])?
                 }

@@ -88,6 +88,7 @@ mod shorthand;
 mod special_calls;
 mod spelling;
 mod spelling_reference;
+mod sql_functions;
 mod stored;
 pub(crate) mod stored_defaults;
 mod string_constants;
@@ -142,6 +143,7 @@ pub use row_query::{ColumnReference, RowQuery, RowScope, RowSelection, RowValue,
 pub use sharing::{Sharing, literal_bytes};
 
 pub use spelling_reference::{SPELLINGS, Spelling};
+pub use sql_functions::{CheckedFunction, check_function};
 pub use view_text::{bind_stored_view, bind_view, check_stored_view, relocatable_view_text, temporary_view_text, view_text};
 
 use crate::parse::clauses;
@@ -256,6 +258,10 @@ impl Catalog for NoTables {
 
     fn view(&self, _name: &str) -> Option<String> {
         None
+    }
+
+    fn refuses_functions(&self) -> Option<&'static str> {
+        Some("a default, generated column, constraint or index")
     }
 
     fn names(&self) -> Vec<String> {

@@ -2,6 +2,7 @@
 
 use super::changes::own_table::{ADDRESS, OwnTable};
 use super::scope::Visible;
+use super::sql_functions::Inlining;
 use super::view_text::Definition;
 use crate::Catalog;
 use crate::search_path::SearchPath;
@@ -13,15 +14,17 @@ pub(super) struct Namespace<'a> {
     pub(super) search_path: SearchPath,
     /// The database of the view that is bound, if that is another one than the session's.
     pub(super) database: Option<String>,
-    /// The number of views around the part that is bound.
+    /// The number of views and functions around the part that is bound.
     pub(super) views: u32,
     /// The edits to the text of a view that is being defined.
     pub(super) definition: Option<Definition>,
+    pub(super) functions: Inlining,
 }
 
 impl<'a> Namespace<'a> {
     pub(super) fn new(catalog: &'a dyn Catalog) -> Self {
-        Namespace { catalog, own: None, search_path: SearchPath::Session, database: None, views: 0, definition: None }
+        let functions = Inlining::new(catalog.refuses_functions());
+        Namespace { catalog, own: None, search_path: SearchPath::Session, database: None, views: 0, definition: None, functions }
     }
 
     /// Whether a column is the address of a row that the statement changes, which `*` omits.

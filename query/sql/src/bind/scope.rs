@@ -13,6 +13,7 @@ use stoa_plan::{AggregateCall, ColumnId, Expr, Field, JoinKind, Plan};
 use super::nested_operators::is_container;
 use super::recursion::Rounds;
 use super::row_markers::RowMarker;
+use super::sql_functions::Arguments;
 use super::wide_tables::{Lookup, WideTable};
 use super::windows::Call;
 use super::with::Named;
@@ -96,6 +97,8 @@ pub(super) struct Scope {
     pub(super) first_aliases: Vec<(String, Expr)>,
     /// The parameters of the enclosing lambdas, innermost first. They hide all other names.
     pub(super) lambda_parameters: Vec<(String, Expr)>,
+    /// The arguments of the function whose body this scope begins. They hide all names but those of lambdas.
+    pub(super) arguments: Arguments,
     pub(super) clause: Clause,
     /// Whether an item of the SELECT list that cannot be bound calls COLUMNS, and so stands for several.
     pub(super) meets_columns: bool,
@@ -130,6 +133,7 @@ impl Scope {
             items: vec![],
             first_aliases: vec![],
             lambda_parameters: vec![],
+            arguments: Arguments::default(),
             clause,
             meets_columns: false,
             after_items: false,
@@ -319,6 +323,7 @@ impl Scopes {
         settings: &Settings<'_>,
     ) -> Result<Option<Expr>, SqlError> {
         let (database, table, name) = match parts {
+            [name] if let Some(value) = self.read_argument(name, namespace.views) => return Ok(Some(value)),
             [name] => (None, None, name),
             [table, name] => (None, Some(table), name),
             [database, table, name] => (Some(database), Some(table), name),

@@ -6,6 +6,7 @@
 use std::rc::Rc;
 
 use sqlparser::ast::Ident;
+use sqlparser::tokenizer::TokenWithSpan;
 use stoa_plan::names::{TableName, shown};
 
 use super::wide_tables::{Mentions, WideTable};
@@ -91,12 +92,26 @@ impl Queries<'_, '_> {
 
     /// A view sees nothing of the statement that names it.
     fn view(&mut self, name: &str, text: &str, search_path: SearchPath) -> Result<Relation, SqlError> {
-        use std::mem::{replace, take};
         if self.namespace.views >= MAX_VIEW_DEPTH {
             return Err(SqlError::new(format!("view '{}' references itself, or views are nested too deeply", shown(name))));
         }
-        let StoredSql { text, dialect, native_types, .. } = StoredSql::decode(text);
-        let tokens = template::view_tokens(text, dialect)?;
+        let sql = StoredSql::decode(text);
+        let tokens = template::view_tokens(sql.text, sql.dialect)?;
+        let relation = self.apart(name, sql, &tokens, search_path, |binder| binder.query(&template::view_query(&tokens)?));
+        let relation = relation.inspect(|relation| self.columns.lineages.note_view(name, &relation.columns));
+        relation.map_err(|error| SqlError { message: format!("in view '{}': {error}", shown(name)), location: None, ..error })
+    }
+
+    /// Binds the tokens of the view or function `name`, with its own settings and without the names of the statement.
+    pub(super) fn apart<T>(
+        &mut self,
+        name: &str,
+        StoredSql { dialect, native_types, .. }: StoredSql<'_>,
+        tokens: &[TokenWithSpan],
+        search_path: SearchPath,
+        bind: impl FnOnce(&mut Self) -> Result<T, SqlError>,
+    ) -> Result<T, SqlError> {
+        use std::mem::{replace, take};
         let outside = (
             take(&mut self.scopes.stack),
             take(&mut self.scopes.named),
@@ -104,22 +119,21 @@ impl Queries<'_, '_> {
             take(&mut self.scopes.values),
         );
         let written = (replace(&mut self.settings.dialect, dialect), self.context.tokens.take());
-        self.context.tokens = dialect.is_mysql().then(|| tokens.as_slice().into());
+        self.context.tokens = dialect.is_mysql().then(|| tokens.into());
         self.namespace.views += 1;
         let native_types = replace(&mut self.settings.native_types, native_types);
         let search_path = replace(&mut self.namespace.search_path, search_path);
         let database = replace(&mut self.namespace.database, TableName::decode(name).database.map(str::to_owned));
-        let relation = on_deep_stack(&tokens, || {
+        let bound = on_deep_stack(tokens, || {
             self.budget.charge(tokens.len() / TOKENS_PER_EXPRESSION, self.columns)?;
-            self.query(&template::view_query(&tokens)?)
+            bind(self)
         });
-        let relation = relation.inspect(|relation| self.columns.lineages.note_view(name, &relation.columns));
         self.namespace.views -= 1;
         self.settings.native_types = native_types;
         (self.namespace.database, self.namespace.search_path) = (database, search_path);
         (self.scopes.stack, self.scopes.named, self.scopes.rounds, self.scopes.values) = outside;
         (self.settings.dialect, self.context.tokens) = written;
-        relation.map_err(|error| SqlError { message: format!("in view '{}': {error}", shown(name)), location: None, ..error })
+        bound
     }
 }
 

@@ -110,6 +110,7 @@ impl Queries<'_, '_> {
         let is_nested = std::mem::replace(&mut self.variables.is_nested, true) || !self.scopes.stack.is_empty();
         // Queries in this FROM have a WHERE of their own.
         let around = std::mem::replace(&mut self.context.wanted, wanted::of_select(select));
+        self.context.wanted.0.retain(|(name, _)| !self.scopes.is_argument(&Ident::new(name), self.namespace.views));
         let mentions = std::mem::replace(&mut self.context.mentions, Mentions::of(select, order_by));
         let source = self.from(&select.from);
         (self.context.wanted, self.context.mentions) = (around, mentions);
@@ -322,8 +323,12 @@ impl Expressions<'_, '_> {
         if let Some(item) = items.iter().find(|item| item.text.as_deref() == Some(key)) {
             return self.functions().copied(&item.value);
         }
-        let output =
-            if let Ast::Identifier(name) = key { self.scopes.output_column(name, items, self.settings.dialect) } else { None };
+        let output = match key {
+            Ast::Identifier(name) if !self.scopes.is_argument(name, self.namespace.views) => {
+                self.scopes.output_column(name, items, self.settings.dialect)
+            }
+            _ => None,
+        };
         match output {
             Some(output) if clause != "GROUP BY" => self.functions().copied(&output),
             Some(output) if self.settings.dialect.is_mysql() => {

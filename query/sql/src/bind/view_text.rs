@@ -34,6 +34,16 @@ pub(super) struct Definition {
 }
 
 impl Definition {
+    /// For the body of a function, whose names resolve in its own database.
+    pub(super) fn of_function() -> Definition {
+        Definition { home: Home::CurrentDatabase, stars: vec![], tables: vec![] }
+    }
+
+    /// The edited text; `None` if edits overlap. `expands` tells by its columns whether a `*` is replaced.
+    pub(super) fn apply(&self, text: &str, expands: impl Fn(&str) -> bool) -> Option<String> {
+        replaced(text, self.stars.iter().filter(|(_, columns)| expands(columns)).chain(&self.tables).cloned().collect())
+    }
+
     /// A part of the text may be bound more than once.
     fn rename(&mut self, span: Span, text: String) {
         if self.tables.iter().all(|(known, _)| *known != span) {
@@ -153,7 +163,7 @@ fn text_for(query: &QueryText, catalog: &dyn Catalog, home: Home) -> Result<Stri
 }
 
 impl Queries<'_, '_> {
-    /// Notes the name by which a stored view will find the table that is meant now.
+    /// Notes the name by which a stored view will find the table or function that is meant now.
     pub(super) fn note_table(&mut self, name: &Ident, qualifier: Option<&Ident>) -> Result<(), SqlError> {
         let Some(home) = self.namespace.definition.as_ref().map(|definition| definition.home) else { return Ok(()) };
         if home == Home::Relocatable {
@@ -177,7 +187,7 @@ impl Queries<'_, '_> {
             return Err(SqlError::new(format!("qualify table '{}' with its database in this view", name.value)));
         }
         let needs_database = home == Home::OtherDatabase || self.scopes.may_be_cte(name);
-        let database = self.settings.session().database.filter(|_| needs_database);
+        let database = self.namespace.database.clone().or_else(|| self.settings.session().database).filter(|_| needs_database);
         let text = database.map(|database| quote_identifier(&database) + ".").unwrap_or_default()
             + &quote_identifier(&token::folded(name));
         let span = qualifier.map_or(name.span, |qualifier| qualifier.span.union(&name.span));

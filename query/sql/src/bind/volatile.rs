@@ -33,6 +33,16 @@ pub(super) fn remove_ids(expr: &mut Expr) {
     });
 }
 
+/// Whether all copies of an expression will have one value, because each of its volatile calls has an id.
+pub(super) fn has_only_identified_calls(expr: &Expr) -> bool {
+    let mut all = true;
+    expr.walk_with_bodies(&mut |part| {
+        let varies = matches!(part, Expr::Function { function, .. } if function.signature().volatility != Volatility::Immutable);
+        all &= !varies || id_of(part).is_some();
+    });
+    all
+}
+
 /// Whether two expressions are equal if separate calls of a volatile function count as equal.
 pub(super) fn are_alike(a: &Expr, b: &Expr) -> bool {
     let mut both = [a.clone(), b.clone()];

@@ -151,6 +151,14 @@ impl Dialect {
         flags.into_iter().filter(|(is_on, _)| *is_on).fold(CastDialect::default(), |all, (_, flag)| all.with(flag))
     }
 
+    /// The flags of `sql_mode` that it has.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn sql_mode_flags(self) -> Vec<&'static str> {
+        let is_flag = |name: &str| !name.starts_with(|first: char| first.is_ascii_lowercase());
+        SqlMode::NAMES.iter().filter(|(name, mode)| is_flag(name) && self.has(*mode)).map(|(name, _)| *name).collect()
+    }
+
     /// Whether `mysql_column_types` is on.
     #[must_use]
     pub fn has_mysql_column_types(self) -> bool {

@@ -20,6 +20,7 @@ use stoa_plan::types::Charset;
 
 use crate::SqlError;
 pub use programs::ProgramKind;
+pub(crate) use programs::single_return;
 pub use tokens::MySqlSource;
 
 /// How quotes are read; the session's `sql_mode` has it.
@@ -112,7 +113,8 @@ const OF_SESSION: [&str; 12] = [
     "version",
 ];
 
-/// The statements of a text, taken apart at semicolons. A stored program is reduced to its kind and name.
+/// The statements of a text, taken apart at semicolons. A stored program is reduced to its kind and name, unless it is
+/// a function whose body is one RETURN.
 ///
 /// # Errors
 /// If a string, name or comment does not end, or a name is not UTF-8.

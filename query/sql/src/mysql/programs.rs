@@ -8,11 +8,17 @@ use stoa_error::Cause;
 use super::{MySqlPart, MySqlStatement, MySqlToken};
 use crate::SqlError;
 
-/// Reduces each program among the pieces between semicolons to its verb, kind and name.
+/// Reduces each program among the pieces between semicolons to its verb, kind and name. A function whose body is one RETURN
+/// only loses its BEGIN and END.
 pub(super) fn without_bodies(mut pieces: Vec<MySqlStatement<'_>>) -> Result<Vec<MySqlStatement<'_>>, SqlError> {
     let mut at = 0;
     while at < pieces.len() {
-        if let Some(kind) = kind_position(&pieces[at].parts) {
+        if let Some((position, is_block)) = simple_function(&pieces[at..]) {
+            if is_block {
+                pieces[at].parts.remove(position - 1);
+                pieces.remove(at + 1);
+            }
+        } else if let Some(kind) = kind_position(&pieces[at].parts) {
             let length = if has_body(&pieces[at].parts) { program_length(&pieces[at..])? } else { 1 };
             pieces.drain(at + 1..at + length);
             let parts = &mut pieces[at].parts;
@@ -24,6 +30,23 @@ pub(super) fn without_bodies(mut pieces: Vec<MySqlStatement<'_>>) -> Result<Vec<
         at += 1;
     }
     Ok(pieces)
+}
+
+/// The position of RETURN in a function, if no statement precedes it, and whether it follows BEGIN. `is_any` tests a token for words.
+pub(crate) fn single_return<T>(tokens: &[T], is_any: impl Fn(&T, &[&str]) -> bool) -> Option<(usize, bool)> {
+    let returns = tokens.iter().position(|token| is_any(token, &["RETURNS"]))?;
+    let at = returns + tokens[returns..].iter().position(|token| is_any(token, &["RETURN"]))?;
+    let is_block = is_any(&tokens[at - 1], &["BEGIN"]);
+    let mut head = tokens[returns..at - usize::from(is_block)].iter();
+    (!head.any(|token| is_any(token, &["BEGIN", "THEN", "DO", "LOOP", "REPEAT", "DECLARE"]))).then_some((at, is_block))
+}
+
+/// [`single_return`] of the CREATE FUNCTION that the pieces begin with, if its block ends after that statement.
+fn simple_function(pieces: &[MySqlStatement<'_>]) -> Option<(usize, bool)> {
+    let parts = &pieces[0].parts;
+    (parts[kind_position(parts)?].token.is("FUNCTION") && parts[0].token.is("CREATE")).then_some(())?;
+    let is_closed = pieces.get(1).is_some_and(|next| matches!(&next.parts[..], [only] if only.token.is("END")));
+    single_return(parts, is_any).filter(|(_, is_block)| is_closed || !is_block)
 }
 
 fn is_any(part: &MySqlPart<'_>, words: &[&str]) -> bool {
@@ -134,6 +157,20 @@ mod tests {
             let program = format!("/*!50003 CREATE*/ /*!50017 DEFINER=event@localhost*/ /*!50003 PROCEDURE d.p() {body} */");
             let expected = "CREATE PROCEDURE d.p ; SELECT 1 ; CREATE PROCEDURE d.p";
             assert_eq!(split(&format!("{program}; SELECT 1; {program}")).as_deref(), Some(expected), "{body}");
+        }
+    }
+
+    #[test]
+    fn a_function_keeps_a_body_of_one_return() {
+        for (body, kept) in [
+            ("RETURN 1", "() RETURNS INT RETURN 1"),
+            ("BEGIN RETURN CASE WHEN a THEN 1 END; END", "() RETURNS INT RETURN CASE WHEN a THEN 1 END"),
+            ("BEGIN RETURN 1; DELETE FROM t; END", ""),
+            ("BEGIN DECLARE a INT; RETURN a; END", ""),
+            ("IF a THEN RETURN 1; END IF", ""),
+        ] {
+            let found = split(&format!("CREATE FUNCTION f() RETURNS INT {body}; SELECT 1"));
+            assert_eq!(found, Some(format!("CREATE FUNCTION f{kept} ; SELECT 1")), "{body}");
         }
     }
 

@@ -73,7 +73,7 @@ pub(super) fn parse(cursor: &mut Cursor<'_>, dialect: Dialect) -> Parsed {
     Ok(Some((ty, declared)))
 }
 
-fn take_words(cursor: &mut Cursor<'_>, words: &str) -> bool {
+pub(super) fn take_words(cursor: &mut Cursor<'_>, words: &str) -> bool {
     words.split(' ').enumerate().all(|(at, word)| is_word(cursor.peek_at(at), word))
         && words.split(' ').all(|word| cursor.take(word))
 }

@@ -20,6 +20,7 @@ pub(crate) mod cursor;
 mod delimited;
 mod dumps;
 mod explain;
+pub(crate) mod functions;
 mod ignored;
 mod indexes;
 pub(crate) mod insert;
@@ -85,9 +86,11 @@ fn parse_script(source: Source<'_>, evaluate: Evaluate) -> Result<Script, SqlErr
     }
     let tokens = rewrite::calls::next_values(source.tokens()?);
     let lines = Lines::new(text).of(dialect).evaluating(evaluate);
-    let parts = || tokens.split(|t| t.token == Token::SemiColon).filter(|part| !part.is_empty());
+    let parts = || functions::split(&tokens);
     let with_text = |part, statement: Statement| {
-        let needs_inlining = statement.access() == Access::Ddl && variables::has_references(part, dialect);
+        // A function reads variables when it is called.
+        let captures = statement.access() == Access::Ddl && !matches!(statement, Statement::Function(_));
+        let needs_inlining = captures && variables::has_references(part, dialect);
         ParsedStatement { statement, text: lines.marked(part), needs_inlining }
     };
     let plain: Option<Vec<_>> = parts().map(|part| Some(with_text(part, insert::of_literals(part, &lines)?))).collect();
@@ -99,6 +102,9 @@ fn parse_script(source: Source<'_>, evaluate: Evaluate) -> Result<Script, SqlErr
 }
 
 pub(crate) fn statement(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Statement, SqlError> {
+    if let Some(statement) = functions::statement(tokens, lines)? {
+        return Ok(statement);
+    }
     match session::statement(Cursor::new(tokens), lines) {
         Some(statement) => statement,
         None if pipeline::begins(tokens) => pipeline::statement(tokens, lines),
@@ -388,7 +394,7 @@ fn no_such_thing(cursor: &Cursor<'_>) -> SqlError {
     let kind = cursor.peek_word().unwrap_or_default();
     let rest = match kind.as_str() {
         "TYPE" | "DOMAIN" => "is not supported: use ENUM('a', 'b') or a CHECK in the column definition",
-        "FUNCTION" | "PROCEDURE" | "TRIGGER" | "MACRO" | "RULE" | "EVENT" => "is not supported",
+        "PROCEDURE" | "TRIGGER" | "MACRO" | "RULE" | "EVENT" => "is not supported",
         "VIEW" => return cursor.error("expected TABLE"),
         _ => return cursor.error("expected TABLE or VIEW"),
     };

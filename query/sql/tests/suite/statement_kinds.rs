@@ -36,6 +36,7 @@ kinds! {
     CreateView: Statement::CreateView { .. },
     CreateTemporaryView: Statement::CreateTemporaryView { .. },
     DropView: Statement::DropView { .. },
+    Function: Statement::Function { .. },
     MaterializedView: Statement::MaterializedView { .. },
     CreateSequence: Statement::CreateSequence { .. },
     DropSequence: Statement::DropSequence { .. },

@@ -92,6 +92,10 @@ impl Catalog for Sources<'_> {
         None
     }
 
+    fn refuses_functions(&self) -> Option<&'static str> {
+        Some("a materialized view")
+    }
+
     fn names(&self) -> Vec<String> {
         vec![]
     }

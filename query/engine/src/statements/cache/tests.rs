@@ -63,6 +63,23 @@ fn cached_plans_share_what_is_read_twice() {
 }
 
 #[test]
+fn calls_with_other_constants_share_a_plan_until_the_function_changes() {
+    let (_folder, session) = open(1 << 26);
+    number(
+        &session,
+        "CREATE TABLE t (a INT PRIMARY KEY, b BIGINT); INSERT INTO t VALUES (1, 10), (2, 20);
+         CREATE FUNCTION rows_of(k SMALLINT) RETURNS TABLE AS RETURN SELECT b FROM t WHERE a = k;
+         CREATE FUNCTION value_of(k BIGINT) RETURNS BIGINT RETURN (SELECT b FROM rows_of(k))",
+    );
+    for call in ["SELECT b FROM rows_of(#)", "SELECT value_of(#) AS b"] {
+        assert_eq!(["1", "2"].map(|key| counted(&session, &call.replace('#', key))), [(10, true), (20, false)], "{call}");
+    }
+    number(&session, "CREATE OR REPLACE FUNCTION rows_of(k INT) RETURNS TABLE AS RETURN SELECT b + k AS b FROM t WHERE a = k");
+    let value = |key: u32| counted(&session, &format!("SELECT value_of({key}) AS b"));
+    assert_eq!([1, 2, 2].map(value), [(11, true), (22, true), (22, false)]);
+}
+
+#[test]
 fn only_changes_of_its_own_objects_invalidate_a_plan() {
     let (_folder, session) = open(1 << 28);
     number(

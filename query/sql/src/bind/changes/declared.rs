@@ -1,4 +1,5 @@
 //! A new value as its column will store it, for the parts of an UPDATE that read it before storage has rounded, trimmed or padded it.
+//! The arguments and results of SQL functions get the same form.
 //!
 //! These expressions never fail and are never stored: storage still checks and normalizes the assigned value. They consist of functions
 //! that leaves of every release have. `cli/tests/suite/assignment/declared.rs` compares them with storage.
@@ -18,7 +19,7 @@ const DAY: i64 = 86_400_000_000;
 const YEAR_10000: i64 = 2_932_897 * DAY;
 
 /// `value` has the type of the column. It may be evaluated several times.
-pub(super) fn as_declared(functions: &mut Functions<'_, '_>, value: Expr, sql_type: &str) -> Result<Expr, SqlError> {
+pub(in crate::bind) fn as_declared(functions: &mut Functions<'_, '_>, value: Expr, sql_type: &str) -> Result<Expr, SqlError> {
     use DataType as T;
     let ty = value.data_type();
     let declared = ColumnType::decode(ty, sql_type).form;

@@ -5,7 +5,7 @@
 //! statement, in subqueries, are those of the catalog and do not have the column.
 
 mod assignments;
-mod declared;
+pub(super) mod declared;
 mod defaults;
 pub(super) mod guard;
 mod insert;

@@ -416,6 +416,10 @@ impl Catalog for BatchCatalog {
         None
     }
 
+    fn refuses_functions(&self) -> Option<&'static str> {
+        Some("a pipeline or LOAD DATA")
+    }
+
     fn second_digits(&self, _table: &str) -> Vec<Option<u8>> {
         self.second_digits.clone()
     }

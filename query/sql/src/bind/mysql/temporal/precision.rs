@@ -22,7 +22,7 @@ impl Queries<'_, '_> {
 
 impl Conversions<'_> {
     /// Records the precision of a time. The call is not folded, because a literal cannot record one.
-    pub(super) fn with_digits(&self, time: Expr, digits: u8) -> Expr {
+    pub(in crate::bind) fn with_digits(&self, time: Expr, digits: u8) -> Expr {
         let ty = time.data_type();
         if !is_temporal(ty)
             || ty == DataType::Date
