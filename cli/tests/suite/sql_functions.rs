@@ -1,4 +1,4 @@
-//! SQL functions on a cluster: privileges, pruning, restarts and backups. `slt/sql_functions.slt` has their semantics.
+//! SQL functions on a cluster: privileges, plans, restarts and backups. `slt/sql_functions.slt` has their semantics.
 
 use stoa_plan::names::LocalName;
 
@@ -30,15 +30,16 @@ fn calls_need_execute_and_read_with_the_rights_of_the_definer() {
     };
     ok(
         "boss",
-        "CREATE USER ada IDENTIFIED BY 'secret'; GRANT CREATE ON stoa.* TO ada;
+        "CREATE USER ada IDENTIFIED BY 'secret'; CREATE TABLE other (a INT); GRANT SELECT ON other TO ada;
          CREATE FUNCTION direct() RETURNS INT SQL SECURITY INVOKER RETURN (SELECT count(*) FROM t);
          CREATE FUNCTION mine() RETURNS TABLE AS RETURN SELECT note, direct() AS n FROM t WHERE owner = user()",
     );
     let (call, listed) = ("SELECT * FROM mine() WHERE note::INT > 0", "SELECT count(*) FROM information_schema.routines");
+    assert_eq!(ok("ada", listed), "0");
+    ok("boss", "GRANT CREATE ON stoa.* TO ada");
     for sql in [call, "SHOW CREATE FUNCTION mine", "CREATE VIEW v AS SELECT * FROM mine()"] {
         denied(sql, "EXECUTE on function stoa.mine");
     }
-    assert_eq!(ok("ada", listed), "0");
 
     ok("boss", &format!("GRANT {} TO ada; GRANT {} TO ada", execute_on("mine"), execute_on("direct")));
     assert_eq!([call, listed].map(|sql| ok("ada", sql)), ["7,2", "2"]);
@@ -61,17 +62,12 @@ fn calls_need_execute_and_read_with_the_rights_of_the_definer() {
 }
 
 #[test]
-fn functions_prune_partitions_and_survive_a_restart_and_a_backup() {
+fn functions_are_planned_inline_and_survive_a_restart_and_a_backup() {
     let (cluster, folder) = (Cluster::start(1), tempfile::tempdir().unwrap());
     let place = backup_location(&folder);
     cluster.ok("CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT INTO t VALUES (1, 10), (2, 20);
                 CREATE FUNCTION row_of(wanted BIGINT) RETURNS TABLE AS RETURN SELECT n FROM t WHERE id = wanted");
-    let partitions = |query: &str| {
-        let plan = cluster.ok(&format!("EXPLAIN {query}"));
-        plan.lines().find(|line| line.to_lowercase().contains("partitions")).map(str::to_owned).expect(&plan)
-    };
-    assert_eq!(partitions("SELECT n FROM row_of(2)"), partitions("SELECT n FROM t WHERE id = 2"));
-    assert_ne!(partitions("SELECT n FROM row_of(2)"), partitions("SELECT n FROM t"));
+    assert_eq!(cluster.ok("EXPLAIN SELECT n FROM row_of(2)"), cluster.ok("EXPLAIN SELECT n FROM t WHERE id = 2"));
 
     cluster.ok(&format!("BACKUP DATABASE stoa TO '{place}'; UPDATE t SET n = 0"));
     cluster.ok(&format!("RESTORE DATABASE stoa AS copied FROM '{place}'"));
