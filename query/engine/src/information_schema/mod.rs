@@ -18,6 +18,7 @@ mod pipelines;
 mod results;
 mod settings;
 pub(crate) mod row_policies;
+mod routines;
 mod streamed;
 mod tables;
 mod ttl;
@@ -38,6 +39,7 @@ use crate::{Result, Store};
 
 pub(crate) use create::{create_table, create_view};
 pub(crate) use results::describe_result;
+pub(crate) use routines::show_create_function;
 pub(crate) use streamed::{is_streamed, streamed_table};
 pub use users::{ClientProcess, Clients, Granted};
 
@@ -76,7 +78,7 @@ const TABLES: &[Definition] = &[
     ("MATERIALIZED_VIEWS", materialized_views::COLUMNS, materialized_views::rows),
     ("METADATA_LOCK_INFO", locks::HELD, locks::held),
     ("METRICS", nodes::METRICS, nodes::metrics),
-    ("PARAMETERS", fixed::PARAMETERS, nothing),
+    ("PARAMETERS", fixed::PARAMETERS, routines::parameters),
     ("PARTITIONS", tables::PARTITIONS, tables::partitions),
     ("PIPELINES", pipelines::PIPELINES, pipelines::pipelines),
     ("PIPELINES_CURSORS", pipelines::CURSORS, |source| streamed::collect(source, pipelines::cursors)),
@@ -86,7 +88,7 @@ const TABLES: &[Definition] = &[
     ("PROCESSLIST", "#ID USER HOST DB COMMAND #TIME STATE INFO ~PROGRESS ~TIME_MS RESOURCE_POOL", users::processes),
     ("REFERENTIAL_CONSTRAINTS", keys::REFERENTIAL, keys::referential),
     ("RESOURCE_POOLS", users::RESOURCE_POOLS, users::resource_pools),
-    ("ROUTINES", fixed::ROUTINES, nothing),
+    ("ROUTINES", fixed::ROUTINES, routines::routines),
     ("ROW_POLICIES", row_policies::COLUMNS, row_policies::rows),
     (
         "SCHEMATA",

@@ -34,6 +34,10 @@ pub(crate) fn between(
         | Statement::MaterializedView(stoa_sql::MaterializedViewStatement::Create { or_replace, .. }) => *or_replace,
         Statement::CreateSequence(_) => false,
         Statement::RowPolicy(statement) => !matches!(**statement, RowPolicyStatement::Create { or_replace: false, .. }),
+        Statement::Function(statement) => {
+            !matches!(statement.action, stoa_sql::internal::FunctionAction::Create { or_replace: false, .. })
+                && transactions.store().view(&statement.key).is_some()
+        }
         Statement::Pipeline(statement) => !matches!(**statement, stoa_sql::PipelineStatement::Create { or_replace: false, .. }),
         Statement::Alter(alter) | Statement::AlterKeys(alter, _) => !std::iter::once(&alter.change).chain(&alter.more).all(adds),
         _ => true,

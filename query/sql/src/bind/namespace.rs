@@ -5,6 +5,7 @@ use std::rc::Rc;
 use super::changes::own_table::{ADDRESS, OwnTable};
 use super::row_policies::Filtered;
 use super::scope::Visible;
+use super::sql_functions::Inlining;
 use super::view_text::Definition;
 use crate::Catalog;
 use crate::search_path::SearchPath;
@@ -16,12 +17,13 @@ pub(super) struct Namespace<'a> {
     pub(super) search_path: SearchPath,
     /// The database of the view that is bound, if that is another one than the session's.
     pub(super) database: Option<String>,
-    /// The number of views around the part that is bound.
+    /// The number of views and functions around the part that is bound.
     pub(super) views: u32,
     /// The tables whose row policies are being bound, outermost first.
     pub(super) filtered: Vec<Rc<Filtered>>,
     /// The edits to the text of a view that is being defined.
     pub(super) definition: Option<Definition>,
+    pub(super) functions: Inlining,
 }
 
 impl<'a> Namespace<'a> {
@@ -34,6 +36,7 @@ impl<'a> Namespace<'a> {
             views: 0,
             filtered: vec![],
             definition: None,
+            functions: Inlining::new(catalog.refuses_functions()),
         }
     }
 
