@@ -16,6 +16,8 @@ pub(crate) mod further;
 mod latency;
 mod load;
 #[cfg(feature = "cluster")]
+mod monitoring;
+#[cfg(feature = "cluster")]
 mod nodes;
 #[cfg(feature = "cluster")]
 mod serve;
@@ -180,7 +182,8 @@ impl Cli {
         #[cfg(feature = "cluster")]
         if let Some((_, matches)) = matches.subcommand() {
             let (sessions, latency) = (sessions::further_defaults(matches), latency::LatencyArgs::read(matches));
-            return Ok((cli, further::FurtherArgs { sessions, latency }));
+            let monitoring = monitoring::MonitoringArgs::read(matches);
+            return Ok((cli, further::FurtherArgs { sessions, latency, monitoring }));
         }
         Ok((cli, further::FurtherArgs::default()))
     }

@@ -1,17 +1,15 @@
 //! Items for the `stoa` program. They may change in any release.
 
-use stoa_engine::SessionDefaults;
-
 use crate::Result;
 pub use crate::args::further::FurtherArgs;
 use crate::args::{CoordinatorArgs, ServeArgs};
 use crate::commands::{node, serve};
 
-/// Runs `stoa serve` with further session defaults.
+/// Runs `stoa serve` with further options.
 ///
 /// # Errors
 /// As [`serve::run`].
-pub fn serve(args: &ServeArgs, further: &SessionDefaults) -> Result<()> {
+pub fn serve(args: &ServeArgs, further: &FurtherArgs) -> Result<()> {
     serve::run_with_defaults(args, further)
 }
 

@@ -37,6 +37,8 @@ mod samples;
 #[cfg(feature = "cluster")]
 mod scrubbing;
 mod shell;
+#[cfg(feature = "cluster")]
+mod statement_metrics;
 mod statements;
 
 pub use arrow;

@@ -57,6 +57,12 @@ impl Machine {
         fs4::available_space(&self.data).ok()
     }
 
+    /// Tells whether the disk has room for data that is not essential.
+    pub fn has_room(self: &Arc<Self>) -> impl Fn() -> bool + Send + 'static {
+        let machine = self.clone();
+        move || machine.free().is_none_or(|free| free >= NO_ROOM)
+    }
+
     /// What is wrong, a line each.
     #[must_use]
     pub fn troubles(&self) -> Vec<String> {

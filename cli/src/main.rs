@@ -43,7 +43,7 @@ fn main() -> ExitCode {
         Command::Inspect(args) => commands::inspect::run(args),
         Command::Check(args) => commands::check::run(args),
         #[cfg(feature = "cluster")]
-        Command::Serve(args) => stoa::internal::serve(args, &further.sessions),
+        Command::Serve(args) => stoa::internal::serve(args, &further),
         #[cfg(feature = "cluster")]
         Command::Demo(args) => commands::demo::run(args),
         #[cfg(feature = "cluster")]

@@ -3,7 +3,7 @@
 use metrics::{describe_counter, describe_gauge, describe_histogram};
 
 pub(crate) const COUNTERS: &[(&str, &str)] = &[
-    ("stoa_statements_total", "Client statements finished on this coordinator, by outcome."),
+    ("stoa_statements_total", "Client statements finished on this server or coordinator, by outcome."),
     ("stoa_read_restarts_total", "Queries that restarted with a later snapshot because a leaf had a newer commit."),
     ("stoa_lookups_total", "Point queries that this leaf answered directly, without query fragments."),
     ("stoa_transaction_calls_total", "Calls that this leaf served for the statements and commits of transactions."),
@@ -28,7 +28,7 @@ pub(crate) const COUNTERS: &[(&str, &str)] = &[
 ];
 
 pub(crate) const HISTOGRAMS: [(&str, &str); 3] = [
-    ("stoa_statement_seconds", "Statement duration on this coordinator."),
+    ("stoa_statement_seconds", "Statement duration on this server or coordinator."),
     ("stoa_replica_write_seconds", "Time until a replica acknowledges a batch of log records from this leaf."),
     ("stoa_fragment_seconds", "Query fragment duration on this leaf."),
 ];

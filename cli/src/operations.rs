@@ -1,10 +1,11 @@
-//! The operation of a node: log, metrics, health, shutdown.
+//! The operation of a server or node: log, metrics, health, shutdown.
 
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
+use stoa_engine::internal::{HistoryStore, StatementMetrics};
 use stoa_exec::Admission;
 use stoa_rpc::{Io, Limits, Listener, Page, serve_pages};
 use tracing::level_filters::LevelFilter;
@@ -16,10 +17,8 @@ use tracing_subscriber::util::SubscriberInitExt;
 use crate::args::{LogFormat, LogLevel, NodeArgs};
 use crate::machine::Machine;
 use crate::samples::{self, Measured};
-use crate::{Error, Result, measures};
+use crate::{Error, Result, measures, pipeline_metrics, statement_metrics};
 
-/// Bounds of the histograms of times, in seconds.
-const SECONDS: [f64; 12] = [0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1.0, 2.5, 10.0, 60.0];
 /// How long a connection has for bytes that were handed to it.
 const LAST_BYTES: Duration = Duration::from_millis(100);
 /// Readers of pages at once.
@@ -72,7 +71,8 @@ pub trait Watched: Send + Sync {
 /// # Errors
 /// If this process keeps them already.
 pub fn recorder() -> Result<PrometheusHandle> {
-    let recorder = PrometheusBuilder::new().set_buckets_for_metric(Matcher::Suffix("_seconds".to_owned()), &SECONDS);
+    let recorder =
+        PrometheusBuilder::new().set_buckets_for_metric(Matcher::Suffix("_seconds".to_owned()), &StatementMetrics::BOUNDS);
     let handle = recorder.and_then(PrometheusBuilder::install_recorder);
     let handle = handle.map_err(|e| Error::Invalid(format!("cannot initialize metrics: {e}")))?;
     measures::describe();
@@ -90,25 +90,27 @@ pub(crate) struct Pages {
     pub admission: Arc<Admission>,
     pub machine: Arc<Machine>,
     pub node: Arc<dyn Watched>,
+    /// `None` on a leaf.
+    pub history: Option<Arc<HistoryStore>>,
 }
 
 impl Pages {
-    /// Serves `/metrics` and `/health`, if the arguments have an address for them, and takes samples for `information_schema`. That goes on as
+    /// Serves `/metrics` and `/health`, if there is an address for them, and takes samples for `information_schema`. That goes on as
     /// long as the pages are kept.
     ///
     /// # Errors
     /// If the address cannot be listened on.
-    pub fn serve(self, io: &Io, node: &NodeArgs) -> Result<(Arc<Pages>, Option<Listener>)> {
+    pub fn serve(self, io: &Io, address: Option<&str>, insecure: bool) -> Result<(Arc<Pages>, Option<Listener>)> {
         let served = Arc::new(self);
         samples::take(&served)?;
-        let Some(address) = &node.metrics else { return Ok((served, None)) };
+        let Some(address) = address else { return Ok((served, None)) };
         let own = served.clone();
         let pages = Arc::new(move |path: &str| match path {
             "/metrics" => Page { status: 200, text: own.render() },
             "/health" => own.health(),
             _ => Page { status: 404, text: "not found: use /metrics or /health\n".to_owned() },
         });
-        let limits = Limits { connections: READERS, insecure: node.insecure || node.insecure_metrics };
+        let limits = Limits { connections: READERS, insecure };
         let listener = serve_pages(io, address, limits, pages)?;
         tracing::info!(address = %listener.address(), "serving metrics and health checks");
         Ok((served, Some(listener)))
@@ -118,7 +120,8 @@ impl Pages {
     fn health(&self) -> Page {
         match self.node.health() {
             Ok(troubles) => {
-                let all = self.machine.troubles().into_iter().chain(troubles);
+                let history = self.history.as_ref().and_then(|history| history.warning());
+                let all = self.machine.troubles().into_iter().chain(troubles).chain(history).chain(pipeline_metrics::warnings());
                 Page { status: 200, text: all.fold("ok\n".to_owned(), |text, trouble| format!("{text}warning: {trouble}\n")) }
             }
             Err(why) => Page { status: 503, text: format!("{why}\n") },
@@ -135,8 +138,9 @@ impl Measured for Pages {
         metrics::gauge!("stoa_memory_limit_bytes").set(self.admission.memory().limit() as f64);
         self.machine.record();
         self.node.record();
+        let statements = self.history.as_ref().map(|history| statement_metrics::render(&history.metrics()));
         self.handle.run_upkeep();
-        self.handle.render() + &crate::pipeline_metrics::render()
+        self.handle.render() + &statements.unwrap_or_default() + &pipeline_metrics::render()
     }
 }
 

@@ -14,6 +14,16 @@ pub(crate) fn render() -> String {
     recorder.handle().render()
 }
 
+/// A line for each pipeline that an error has stopped.
+pub(crate) fn warnings() -> impl Iterator<Item = String> {
+    stoa_engine::pipeline_statuses(false).into_iter().filter(|status| status.failed).map(
+        |PipelineStatus { database, name, .. }| {
+            let name = format!("{database}.{name}").replace(char::is_control, " ");
+            format!("pipeline {name} has stopped because of an error: see information_schema.PIPELINES")
+        },
+    )
+}
+
 fn record(status: PipelineStatus) {
     let labels = [("database", status.database), ("pipeline", status.name)];
     gauge!("stoa_pipeline_running", &labels).set(u8::from(status.running));

@@ -3,12 +3,8 @@
 use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use metrics::{counter, gauge};
-use metrics_exporter_prometheus::PrometheusHandle;
-use stoa_engine::{Embedded, Store as _};
 use stoa_exec::MetricsHistory;
 
-use crate::machine::Machine;
 use crate::{Error, Result};
 
 /// What has metrics.
@@ -47,35 +43,6 @@ fn parsed(line: &str) -> Option<(&str, &str, f64)> {
     };
     let value: f64 = value.parse().ok()?;
     (!name.ends_with("_bucket")).then_some((name, labels, value))
-}
-
-/// The server of a data directory.
-pub(crate) struct ServedDirectory {
-    pub handle: PrometheusHandle,
-    pub machine: Arc<Machine>,
-    pub store: Arc<Embedded>,
-}
-
-impl Measured for ServedDirectory {
-    fn render(&self) -> String {
-        let counts = self.store.history().counts();
-        counter!("stoa_statements_total", "outcome" => "done").absolute(counts.done);
-        counter!("stoa_statements_total", "outcome" => "failed").absolute(counts.failed);
-        gauge!("stoa_statement_seconds_sum").set(counts.time.as_secs_f64());
-        gauge!("stoa_statement_seconds_count").set((counts.done + counts.failed) as f64);
-        gauge!("stoa_queries_running").set(self.store.history().statements_running() as f64);
-        if let Some(admission) = self.store.admission() {
-            gauge!("stoa_queries_waiting").set(admission.load().1 as f64);
-            gauge!("stoa_memory_used_bytes").set(admission.memory().used() as f64);
-            gauge!("stoa_memory_limit_bytes").set(admission.memory().limit() as f64);
-        }
-        crate::scrubbing::record(&self.store.database().options().integrity);
-        gauge!("stoa_ttl_paused_tables").set(self.store.ttl_warnings().len() as f64);
-        stoa_engine::ttl_counters().into_iter().for_each(|(name, value)| counter!(name).absolute(value));
-        self.machine.record();
-        self.handle.run_upkeep();
-        self.handle.render() + &crate::pipeline_metrics::render()
-    }
 }
 
 #[cfg(test)]

@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
 use stoa_catalog::{Catalog, Command, NodeId};
+use stoa_columnstore::internal::{create_private_folder, private_file};
 use stoa_columnstore::lock_file;
 use stoa_consensus::{Consensus, ConsensusError, Options, Transport};
 use stoa_engine::{Error, Result};
@@ -72,7 +73,7 @@ impl Membership {
     /// # Errors
     /// If the folder cannot be made, or another process has it.
     pub fn open(folder: &Path, peers: Arc<PeerPool>, options: Options) -> Result<Membership> {
-        fs::create_dir_all(folder).map_err(|e| failed(folder, &e))?;
+        create_private_folder(folder).map_err(|e| failed(folder, &e))?;
         let lock = lock_file(&folder.join("LOCK"))?
             .ok_or_else(|| Error::Invalid(format!("data directory {} is in use by another process", folder.display())))?;
         let (folder, address, consensus) = (folder.to_path_buf(), OnceLock::new(), RwLock::default());
@@ -268,7 +269,7 @@ impl Membership {
         let path = self.folder.join(NODE_FILE);
         let write = || -> std::io::Result<()> {
             let new = path.with_extension("new");
-            let mut file = File::create(&new)?;
+            let mut file = private_file().create(true).truncate(true).open(&new)?;
             file.write_all(&serde_json::to_vec(node)?)?;
             file.sync_all()?;
             fs::rename(&new, &path)?;

@@ -52,7 +52,9 @@ impl Coordinator {
     #[allow(clippy::needless_pass_by_value, reason = "the signature is released")]
     pub fn new(shared: Shared, membership: Arc<Membership>, processes: Arc<Processes>, slow: Duration) -> Coordinator {
         processes.connections().bind(&shared.history);
-        let statements = Statements::new(shared.admin.clone(), slow);
+        let history = shared.history.store();
+        history.set_options(stoa_engine::internal::HistoryOptions { slow_query: slow, ..history.options() });
+        let statements = Statements::new(shared.admin.clone());
         Coordinator { shared, membership, statements }
     }
 

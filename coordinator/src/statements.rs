@@ -1,30 +1,26 @@
-//! Statements of clients on a coordinator: each is listed while it runs, logged and counted when it ends.
+//! Statements of clients on a coordinator: which of them it admits.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
 
-use stoa_engine::{Error, Session, error_without_password, without_password};
+use stoa_engine::Session;
+use stoa_engine::internal::run_observed;
 use stoa_rpc::session::Cancelled;
 use stoa_rpc::{Failure, FailureKind, Result};
 
 use crate::ClusterAdmin;
 use crate::admin::freshness;
 
-/// Bytes of a text that the log shows.
-const SHOWN: usize = 1000;
-
 /// See the module.
 #[derive(Clone)]
 pub(crate) struct Statements {
     pub admin: Arc<ClusterAdmin>,
-    slow: Duration,
     closed: Arc<AtomicBool>,
 }
 
 impl Statements {
-    pub fn new(admin: Arc<ClusterAdmin>, slow: Duration) -> Statements {
-        Statements { admin, slow, closed: Arc::default() }
+    pub fn new(admin: Arc<ClusterAdmin>) -> Statements {
+        Statements { admin, closed: Arc::default() }
     }
 
     /// Takes no more statements.
@@ -37,7 +33,7 @@ impl Statements {
         self.closed.load(Ordering::Relaxed)
     }
 
-    /// Runs a call of a client. What is logged meanwhile carries its number in the process list.
+    /// Runs a call of a client.
     pub fn run(
         &self,
         user: &str,
@@ -58,31 +54,7 @@ impl Statements {
             }
             self.admin.wait_for_clock()?;
         }
-        let store = session.store();
-        let listed = session.activity().begin(&*store, sql, &cancelled.clone().into()).map_err(Error::into_failure)?;
-        let _span = tracing::info_span!("statement", id = listed.id, user, database = store.database_name()).entered();
-        let began = Instant::now();
-        let outcome = session.check_login().map_err(Error::into_failure).and_then(|()| run());
-        let took = began.elapsed();
-        let word = match &outcome {
-            Ok(()) => "done",
-            Err(failure) if failure.kind == FailureKind::Cancelled => "cancelled",
-            Err(_) => "failed",
-        };
-        metrics::counter!("stoa_statements_total", "outcome" => word).increment(1);
-        metrics::histogram!("stoa_statement_seconds").record(took.as_secs_f64());
-        match &outcome {
-            Err(failure) if failure.kind == FailureKind::Denied => {
-                tracing::info!(sql = line(sql), ?took, error = %printable(&failure.to_string()), "{word}");
-            }
-            Err(failure) => {
-                let error = printable(&error_without_password(sql, failure.to_string()));
-                tracing::info!(sql = line(sql), ?took, %error, "{word}");
-            }
-            Ok(()) if took > self.slow => tracing::warn!(sql = line(sql), ?took, "slow statement"),
-            Ok(()) => tracing::debug!(sql = line(sql), ?took, "{word}"),
-        }
-        outcome
+        run_observed(session, sql, cancelled.clone(), run)
     }
 }
 
@@ -102,16 +74,4 @@ fn ends_transaction(sql: &str) -> bool {
     let keywords = ["", "COMMIT", "ROLLBACK", "END", "ABORT", "WORK", "TRANSACTION"];
     sql.split(|c: char| c == ';' || c.is_whitespace())
         .all(|word| keywords.iter().any(|keyword| word.eq_ignore_ascii_case(keyword)))
-}
-
-/// A text as one line of a log.
-fn line(sql: &str) -> String {
-    let mut line = printable(&without_password(sql));
-    line.truncate(line.floor_char_boundary(SHOWN));
-    line
-}
-
-/// A text without line breaks and the credentials of URLs.
-fn printable(text: &str) -> String {
-    stoa_sql::redact_urls(text).replace(|c: char| c.is_control() || c.is_whitespace(), " ")
 }

@@ -8,4 +8,6 @@ pub struct FurtherArgs {
     pub sessions: stoa_engine::SessionDefaults,
     #[cfg(feature = "cluster")]
     pub(crate) latency: super::latency::LatencyArgs,
+    #[cfg(feature = "cluster")]
+    pub(crate) monitoring: super::monitoring::MonitoringArgs,
 }

@@ -52,7 +52,7 @@ pub struct NodeArgs {
     /// Log format
     #[arg(long, value_enum, env = "STOA_LOG_FORMAT", default_value_t = LogFormat::Text)]
     pub log_format: LogFormat,
-    /// Slow query threshold, in seconds; coordinators log slower statements as warnings
+    /// Slow query threshold, in seconds; servers and coordinators log slower statements as warnings
     #[arg(long, value_name = "SECONDS", env = "STOA_SLOW_QUERY", default_value_t = 10.0, value_parser = parse_seconds)]
     pub slow_query: f64,
     /// Maximum number of connections
@@ -134,6 +134,7 @@ pub enum LogFormat {
 /// `stoa coordinator`.
 #[derive(Debug, Args)]
 #[command(args = super::latency::arguments())]
+#[command(args = super::monitoring::history_arguments())]
 pub struct CoordinatorArgs {
     /// Where it is.
     #[command(flatten)]

@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 use stoa_client::{Client, FailureKind, Login, Options, Security, Tls, TlsFiles};
+use stoa_columnstore::internal::{create_private_folder, private_file};
 
 use super::certificates::Certificates;
 use super::console::CONSOLE_LINE;
@@ -70,7 +71,7 @@ impl Node {
 pub fn run(command: &ClusterCommand) -> Result<()> {
     match command {
         ClusterCommand::Start { dir, coordinators, leaves, tls, threads, files, sources } => {
-            fs::create_dir_all(dir).map_err(Error::file(dir))?;
+            create_private_folder(dir).map_err(Error::file(dir))?;
             let folder = resolved(dir)?;
             if *tls && !Record::path(&folder).exists() {
                 Certificates::make(&folder)?;
@@ -104,11 +105,7 @@ impl Record {
     fn store(&self, dir: &Path) -> Result<()> {
         let (path, new) = (Record::path(dir), dir.join("cluster.json.new"));
         let text = serde_json::to_string_pretty(self).map_err(|e| Error::Invalid(e.to_string()))?;
-        let mut options = File::options();
-        options.write(true).create(true).truncate(true);
-        #[cfg(unix)]
-        std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-        let mut file = options.open(&new).map_err(Error::file(&new))?;
+        let mut file = private_file().create(true).truncate(true).open(&new).map_err(Error::file(&new))?;
         file.write_all(text.as_bytes()).map_err(Error::file(&new))?;
         fs::rename(&new, &path).map_err(Error::file(&path))
     }
@@ -226,7 +223,7 @@ fn run_statement(client: &Client, sql: &str) -> Result<()> {
 fn start_node(dir: &Path, node: &Node, secret: &str, threads: usize, access: &[OsString]) -> Result<Node> {
     let program = std::env::current_exe()?;
     let log_path = dir.join(format!("{}.log", node.name));
-    let log = File::create(&log_path).map_err(Error::file(&log_path))?;
+    let log = private_file().create(true).truncate(true).open(&log_path).map_err(Error::file(&log_path))?;
     let errors = log.try_clone().map_err(Error::file(&log_path))?;
     let mut command = Command::new(program);
     command.arg(if node.is_coordinator() { "coordinator" } else { "leaf" });

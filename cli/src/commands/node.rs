@@ -125,6 +125,10 @@ impl NodeArgs {
         }
     }
 
+    fn serve_pages(&self, io: &Io, pages: Pages) -> Result<(Arc<Pages>, Option<Listener>)> {
+        pages.serve(io, self.metrics.as_deref(), self.insecure || self.insecure_metrics)
+    }
+
     fn shutdown(&self) -> Duration {
         Duration::from_secs_f64(self.shutdown_timeout)
     }
@@ -166,8 +170,8 @@ pub fn leaf(args: &LeafArgs) -> Result<()> {
     leaf.announce(listener.address(), PeerPool::new(io.clone(), security.clone()))?;
     let machine = Machine::watch(&args.node.data)?;
     let node = Arc::new(ReadyLeaf(leaf.clone(), LeafReadiness::new(&args.node.data)));
-    let pages = Pages { handle, admission: admission.clone(), machine: machine.clone(), node };
-    let _watched = pages.serve(&io, &args.node)?;
+    let pages = Pages { handle, admission: admission.clone(), machine: machine.clone(), node, history: None };
+    let _watched = args.node.serve_pages(&io, pages)?;
     announce("leaf", &listener)?;
     // A signal came, or its handler is gone.
     let _ = signal.recv();
@@ -204,7 +208,10 @@ pub(crate) fn coordinator_with_defaults(args: &CoordinatorArgs, further: &Furthe
     let membership = Arc::new(Membership::open(&args.node.data, peers, further.latency.raft())?);
     let processes = Arc::new(Processes::default());
     let shared = shared(args, &further.sessions, &security, &membership, &processes)?;
-    let admission = shared.admission.clone();
+    let (admission, history) = (shared.admission.clone(), shared.history.store().clone());
+    let machine = Machine::watch(&args.node.data)?;
+    history.set_options(further.monitoring.history);
+    let _history = shared.history.persist(&args.node.data, machine.has_room())?;
     let _transactions = Watch::start(&shared)?;
     let _watermarks = WatermarkFile::open(&shared, &args.node.data)?;
     let _supervisor = supervise(args, further, &security, &shared)?;
@@ -221,8 +228,8 @@ pub(crate) fn coordinator_with_defaults(args: &CoordinatorArgs, further: &Furthe
     if let Some(through) = &args.join {
         membership.join(through)?;
     }
-    let (machine, node) = (Machine::watch(&args.node.data)?, Arc::new(Watching(service.clone(), observer)));
-    let _watched = Pages { handle, admission, machine: machine.clone(), node }.serve(&io, &args.node)?;
+    let node = Arc::new(Watching(service.clone(), observer));
+    let _watched = args.node.serve_pages(&io, Pages { handle, admission, machine, node, history: Some(history) })?;
     let mysql =
         args.mysql_listen.as_ref().map(|address| serve_clients(args, address, &security, &service, &processes)).transpose()?;
     let console = args.http.as_ref().map(|address| serve_console(args, address, &security, &service)).transpose()?;

@@ -2,40 +2,65 @@
 
 use std::io::Write as _;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use stoa_engine::{Embedded, SessionDefaults};
+use stoa_engine::{Embedded, Store as _};
 use stoa_exec::AdmissionLimits;
 use stoa_rpc::{Io, Limits, Security, Tls, TlsFiles, serve_mysql};
 use stoa_server::{Connections, Directory, Server, Sharing};
 
 use super::{console, flight};
 use crate::args::ServeArgs;
+use crate::args::further::FurtherArgs;
 use crate::engine::Engine;
 use crate::hangup::renew_certificates;
 use crate::machine::Machine;
-use crate::operations::{log_at, recorder, signals, wind_down};
-use crate::samples::{self, ServedDirectory};
+use crate::operations::{Pages, Watched, log_at, recorder, signals, wind_down};
 use crate::{Error, Result, scrubbing};
+
+/// A server, as monitoring sees it.
+struct Served {
+    store: Arc<Embedded>,
+    is_closed: AtomicBool,
+}
+
+impl Watched for Served {
+    fn health(&self) -> std::result::Result<Vec<String>, String> {
+        if self.is_closed.load(Ordering::Relaxed) {
+            return Err("this server is shutting down".to_owned());
+        }
+        let database = self.store.database();
+        let maintenance = database.maintenance_error().map(|error| format!("a flush, compaction or checkpoint failed: {error}"));
+        Ok(database.options().integrity.warnings().into_iter().chain(maintenance).chain(self.store.ttl_warnings()).collect())
+    }
+
+    fn record(&self) {
+        metrics::gauge!("stoa_queries_running").set(self.store.history().statements_running() as f64);
+        scrubbing::record(&self.store.database().options().integrity);
+        metrics::gauge!("stoa_ttl_paused_tables").set(self.store.ttl_warnings().len() as f64);
+        stoa_engine::ttl_counters().into_iter().for_each(|(name, value)| metrics::counter!(name).absolute(value));
+    }
+}
 
 /// Runs the command.
 ///
 /// # Errors
 /// If the data directory cannot be opened or the address not be listened on.
 pub fn run(args: &ServeArgs) -> Result<()> {
-    run_with_defaults(args, &SessionDefaults::default())
+    run_with_defaults(args, &FurtherArgs::default())
 }
 
-/// As [`run`], with further session defaults.
+/// As [`run`], with further options.
 ///
 /// # Errors
 /// As [`run`].
-pub(crate) fn run_with_defaults(args: &ServeArgs, further: &SessionDefaults) -> Result<()> {
+pub(crate) fn run_with_defaults(args: &ServeArgs, further: &FurtherArgs) -> Result<()> {
     run_then(args, further, &|_, _| Ok(()))
 }
 
 /// As [`run`], and calls `ready` with the URL of the console once all ports are open.
-pub(super) fn run_then(args: &ServeArgs, further: &SessionDefaults, ready: &dyn Fn(&Engine, &str) -> Result<()>) -> Result<()> {
+pub(super) fn run_then(args: &ServeArgs, further: &FurtherArgs, ready: &dyn Fn(&Engine, &str) -> Result<()>) -> Result<()> {
     if !args.engine.connect.is_empty() {
         let what = "stoa serve requires a data directory: in a cluster, clients connect to the coordinators";
         return Err(Error::Invalid(what.into()));
@@ -46,19 +71,23 @@ pub(super) fn run_then(args: &ServeArgs, further: &SessionDefaults, ready: &dyn 
     renew_certificates(&security.tls)?;
     let signal = signals()?;
     let handle = recorder()?;
-    let defaults = args.sessions.defaults(further);
+    let defaults = args.sessions.defaults(&further.sessions);
     let configure = |store| with_limits(store, args).with_session_defaults(defaults.clone());
     let engine = Engine::open_with(&args.engine, args.engine.ttl.into(), configure)?;
-    let (machine, store) = (Machine::watch(engine.directory())?, engine.store().clone());
-    let measured = Arc::new(ServedDirectory { handle, machine, store });
-    samples::take(&measured)?;
+    let (machine, history, monitoring) = (Machine::watch(engine.directory())?, engine.store().history(), &further.monitoring);
+    history.store().set_options(monitoring.history);
+    let _history = history.persist(engine.directory(), machine.has_room())?;
     let database = engine.store().database();
     if let Some(reserve) = stoa_columnstore::internal::reserve_of(database) {
         reserve.make_permanent();
     }
     let _scrubbed = scrubbing::start(&args.scrub, Arc::new(database.clone()), &database.options().integrity)?;
     let (io, connections) = (Io::start("stoa-io")?, Arc::new(Connections::default()));
-    connections.bind(stoa_engine::Store::history(&**engine.store()));
+    connections.bind(history);
+    let served = Arc::new(Served { store: engine.store().clone(), is_closed: AtomicBool::new(false) });
+    let admission = engine.store().admission().ok_or_else(|| Error::Invalid("the server has no query limits".into()))?.clone();
+    let pages = Pages { handle, admission, machine, node: served.clone(), history: Some(history.store().clone()) };
+    let _watched = pages.serve(&io, monitoring.metrics.as_deref(), args.insecure || monitoring.insecure_metrics)?;
     let password = &args.engine.password;
     let backend = Arc::new(Directory::new(engine.store().clone(), password).with_files_below(&args.files));
     let limits = Limits { connections: args.connections, insecure: args.insecure };
@@ -82,6 +111,7 @@ pub(super) fn run_then(args: &ServeArgs, further: &SessionDefaults, ready: &dyn 
     // A signal came, or its handler is gone.
     let _ = signal.recv();
     drop(signal);
+    served.is_closed.store(true, Ordering::Relaxed);
     drop(pipelines);
     own.close();
     console.close();

@@ -125,6 +125,7 @@ mod small_disk;
 mod split;
 mod staging;
 mod statement_calls;
+mod statement_history;
 mod streaming;
 mod system_tables;
 mod tpch;

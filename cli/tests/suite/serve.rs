@@ -43,6 +43,11 @@ impl Server {
         std::fs::read_to_string(format!("/proc/{}/maps", self.child.id())).unwrap().matches(folder.to_str().unwrap()).count()
     }
 
+    pub fn kill(mut self) {
+        self.child.kill().unwrap();
+        self.child.wait().unwrap();
+    }
+
     pub fn stop(mut self) -> String {
         let pid = self.child.id().to_string();
         assert!(Command::new("kill").args(["-TERM", &pid]).status().unwrap().success());

@@ -3,6 +3,8 @@
 use std::ops::{Bound, RangeBounds};
 use std::path::Path;
 
+use stoa_columnstore::internal::{create_private_folder, private_file};
+
 use redb::{Database, Durability, ReadableDatabase, ReadableTable, TableDefinition};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -56,8 +58,9 @@ impl Store {
     /// Opens the file in a folder, or makes both. Only one process can have it open.
     pub fn open(folder: &Path) -> Result<Store> {
         let io = |error| StoreError::Io(folder.display().to_string(), error);
-        std::fs::create_dir_all(folder).map_err(io)?;
-        let store = Store { db: Database::create(folder.join("raft.redb")).map_err(redb)? };
+        create_private_folder(folder).map_err(io)?;
+        let file = private_file().read(true).create(true).truncate(false).open(folder.join("raft.redb")).map_err(io)?;
+        let store = Store { db: Database::builder().create_file(file).map_err(redb)? };
         match store.try_value::<u32>(VERSION)? {
             Some(FORMAT) => {}
             Some(other) => return Err(StoreError::Format(other)),

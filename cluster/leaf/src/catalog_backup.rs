@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use stoa_columnstore::checksum;
+use stoa_columnstore::internal::private_file;
 use stoa_rpc::leaf::{CatalogReply, CatalogUpdate};
 use stoa_rpc::{Failure, FailureKind, Result};
 
@@ -172,11 +173,7 @@ impl CatalogBackup {
 
 /// A new file for its owner alone: the hashes of passwords are in it.
 fn private(path: &Path) -> io::Result<File> {
-    let mut options = OpenOptions::new();
-    options.write(true).create_new(true);
-    #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    options.open(path)
+    private_file().create_new(true).open(path)
 }
 
 /// The catalog that the leaf in a folder keeps, as the coordinator wrote it and followed by its deltas, if there is one.

@@ -66,7 +66,7 @@ pub(crate) struct Parts {
 impl Databases {
     /// Opens every database in a folder.
     pub fn open(root: &Path, options: &Options, view_builder: Arc<dyn ViewBuilder>) -> Result<Databases> {
-        std::fs::create_dir_all(root).map_err(|e| io(root, &e))?;
+        stoa_columnstore::internal::create_private_folder(root).map_err(|e| io(root, &e))?;
         // A partition is one partition, whatever the default of data directories is.
         let options = Options { default_partitions: 1, keep_snapshots: KEEP_STATES, ..options.clone() };
         let databases = Databases {

@@ -31,7 +31,7 @@ pub(crate) fn recreate(root: &Path) -> bool {
         Ok(mut entries) => entries.next().is_none(),
         Err(error) => error.kind() == ErrorKind::NotFound,
     };
-    if !is_deleted || fs::create_dir_all(root.join("log")).is_err() {
+    if !is_deleted || stoa_columnstore::internal::create_private_folder(&root.join("log")).is_err() {
         return false;
     }
     tracing::warn!("{} was deleted: repairing its files", root.display());

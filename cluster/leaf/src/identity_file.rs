@@ -9,6 +9,7 @@ use std::io::{self, Write};
 use std::path::Path;
 
 use stoa_columnstore::checksum;
+use stoa_columnstore::internal::private_file;
 use stoa_rpc::replication::{FeatureLevel, Identity};
 
 const FILES: [&str; 2] = ["identity", "identity.bak"];
@@ -43,7 +44,7 @@ impl IdentityFile {
         let sync = |file: File| if fsync { file.sync_all() } else { Ok(()) };
         let new = directory.join("identity.new");
         for name in FILES {
-            let mut file = File::create(&new)?;
+            let mut file = private_file().create(true).truncate(true).open(&new)?;
             file.write_all(self.text().as_bytes())?;
             sync(file)?;
             fs::rename(&new, directory.join(name))?;

@@ -2,14 +2,13 @@
 //!
 //! Small commits measure the disk. Without them a test file does, as on a leaf that is idle or fenced, or whose syncs hang.
 
-use std::fs::File;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use stoa_columnstore::internal::recent_sync_time;
+use stoa_columnstore::internal::{private_file, recent_sync_time};
 use stoa_replication::internal::LatencyReport;
 
 use crate::links::RoundTrips;
@@ -73,7 +72,7 @@ impl Latency {
 }
 
 fn write_and_sync(path: &Path) -> io::Result<()> {
-    let mut file = File::options().write(true).create(true).truncate(false).open(path)?;
+    let mut file = private_file().create(true).truncate(false).open(path)?;
     file.write_all(&crate::now().to_le_bytes())?;
     file.sync_data()
 }

@@ -239,7 +239,7 @@ fn now() -> u64 {
 }
 
 fn lock(directory: &Path) -> Result<File> {
-    let made = std::fs::create_dir_all(directory);
+    let made = stoa_columnstore::internal::create_private_folder(directory);
     made.map_err(|e| Failure::new(FailureKind::Fatal, format!("{}: {e}", directory.display())))?;
     lock_file(&directory.join("LOCK"))?.ok_or_else(|| {
         Failure::new(FailureKind::User, format!("data directory {} is in use by another process", directory.display()))

@@ -6,6 +6,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use parking_lot::Mutex;
+use stoa_columnstore::internal::create_private_folder;
 use stoa_columnstore::{CopyReceiver, Database, Error};
 use stoa_rpc::Result;
 use stoa_rpc::replication::{CopyReport, orphan_database, orphan_name};
@@ -50,7 +51,7 @@ impl Orphans {
         let mut names = (1..u64::MAX).map(|number| orphan_name(database, number));
         let name = names.find(|name| !self.folder(name, ordinal).exists()).unwrap_or_default();
         let to = self.folder(&name, ordinal);
-        match fs::create_dir_all(&self.root).and_then(|()| fs::rename(from, &to)) {
+        match create_private_folder(&self.root).and_then(|()| fs::rename(from, &to)) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
             moved => moved.map_err(|error| io(from, &error))?,
         }

@@ -4,6 +4,8 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::Path;
 
+use stoa_columnstore::internal::private_file;
+
 /// The words of a file; `None` if it is missing or empty, as an unsynced file can be after a crash.
 pub(crate) fn read<const N: usize>(path: &Path) -> io::Result<Option<[u64; N]>> {
     let bytes = match fs::read(path) {
@@ -26,7 +28,7 @@ pub(crate) fn write(path: &Path, words: &[u64], fsync: bool) {
 /// As [`write`], for a caller that depends on the file.
 pub(crate) fn replace(path: &Path, words: &[u64], fsync: bool) -> io::Result<()> {
     let temporary = path.with_extension("new");
-    let mut file = File::create(&temporary)?;
+    let mut file = private_file().create(true).truncate(true).open(&temporary)?;
     file.write_all(&encode(words))?;
     if fsync {
         file.sync_all()?;

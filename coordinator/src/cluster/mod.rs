@@ -12,6 +12,7 @@ mod deadlocks;
 mod derived_files;
 mod elsewhere;
 mod fragments;
+mod history;
 mod in_doubt;
 mod key_tables;
 mod load;

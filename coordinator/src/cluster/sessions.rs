@@ -4,7 +4,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use stoa_catalog::{Privilege, Scope};
 use stoa_engine::internal::{
-    Account, Coordinators, Kill, KillOutcome, KillScope, SessionReport, Sessions, StatementReport, is_session_of, is_statement_of,
+    Account, Coordinators, Kill, KillOutcome, KillScope, PageRequest, PageSource, SessionReport, Sessions, StatementReport,
+    is_session_of, is_statement_of,
 };
 use stoa_engine::{Error, Result};
 use stoa_exec::CancelToken;
@@ -16,12 +17,13 @@ use crate::admin::processes::REPLY_LIMIT;
 
 /// The argument of [`PeerService::sessions`].
 #[derive(Serialize, Deserialize)]
-enum Request {
+pub(super) enum Request {
     List { with_holders: bool },
     Kill(Kill),
+    History(PageRequest),
 }
 
-fn checked<T>(result: serde_json::Result<T>) -> stoa_rpc::Result<T> {
+pub(super) fn checked<T>(result: serde_json::Result<T>) -> stoa_rpc::Result<T> {
     result.map_err(|error| Failure::new(FailureKind::Fatal, format!("malformed message about sessions: {error}")))
 }
 
@@ -35,6 +37,7 @@ pub(crate) fn serve(shared: &Shared, request: &[u8]) -> stoa_rpc::Result<Vec<u8>
     checked(match checked(serde_json::from_slice(request))? {
         Request::List { with_holders } => serde_json::to_vec(&Sessions::of(&Cluster::internal("", shared)).local(with_holders)),
         Request::Kill(kill) => serde_json::to_vec(&shared.history.sessions().kill(&kill, &CancelToken::default())),
+        Request::History(request) => return super::history::serve(shared, &request),
     })
 }
 
@@ -90,6 +93,11 @@ impl Coordinators for Cluster {
             sessions.iter_mut().flatten().for_each(|session| session.coordinator.clone_from(address));
         }
         replies
+    }
+
+    fn histories(&self) -> Vec<(String, PageSource)> {
+        let source = |address: String| (address.clone(), super::history::source(&self.shared, address, self.user.clone()));
+        others(&self.shared).into_iter().map(|(_, address)| source(address)).collect()
     }
 
     fn kill_remote(&self, kill: &Kill) -> Result<KillOutcome> {

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use stoa_engine::{Error, Session, Store};
+use stoa_engine::{Session, Store};
 use stoa_mysql::{Digest, ErrorCode, sha1_digest, sha2_digest};
 use stoa_rpc::session::Cancelled;
 use stoa_rpc::{MySqlClient, MySqlError, Result};
@@ -82,7 +82,6 @@ impl BackendSession for DirectorySession {
     }
 
     fn run(&self, sql: &str, cancelled: &Cancelled, run: &mut dyn FnMut() -> Result<()>) -> Result<()> {
-        let _listed = self.0.activity().begin(&*self.0.store(), sql, &cancelled.clone().into()).map_err(Error::into_failure)?;
-        run()
+        stoa_engine::internal::run_observed(&self.0, sql, cancelled.clone(), run)
     }
 }

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use stoa_engine::internal::run_observed;
 use stoa_engine::{Error, Prepared, Session, Store, existing};
 use stoa_error::{Failure, FailureKind};
 use stoa_rpc::Result;
@@ -48,11 +49,11 @@ impl SessionService for LocalSession {
     }
 
     fn execute(&self, sql: &str, answer: &mut dyn Answer, cancelled: &Cancelled) -> Result<()> {
-        execute(&self.0, sql, answer, cancelled)
+        run_observed(&self.0, sql, cancelled.clone(), || execute(&self.0, sql, answer, cancelled))
     }
 
     fn execute_plan(&self, plan: &[u8], answer: &mut dyn Answer, cancelled: &Cancelled) -> Result<()> {
-        execute_plan(&self.0, plan, answer, cancelled)
+        run_observed(&self.0, "(a plan)", cancelled.clone(), || execute_plan(&self.0, plan, answer, cancelled))
     }
 
     fn prepare(&self, sql: &str) -> Result<Arc<dyn PreparedService>> {
@@ -81,7 +82,10 @@ impl SessionService for LocalSession {
     }
 
     fn admin(&self, command: &AdminCommand, cancelled: &Cancelled) -> Result<AdminReply> {
-        administer(&self.0, command.clone().checked().map_err(|what| Failure::new(FailureKind::User, what))?, cancelled)
+        let command = command.clone().checked().map_err(|what| Failure::new(FailureKind::User, what))?;
+        let (sql, mut reply) = (command.sql(), AdminReply::Text(String::new()));
+        run_observed(&self.0, &sql, cancelled.clone(), || administer(&self.0, command, cancelled).map(|own| reply = own))?;
+        Ok(reply)
     }
 }
 
@@ -93,7 +97,7 @@ impl PreparedService for LocalStatement {
     }
 
     fn execute(&self, values: &[Parameter], answer: &mut dyn Answer, cancelled: &Cancelled) -> Result<()> {
-        execute_prepared(&self.0, &self.1, values, answer, cancelled)
+        run_observed(&self.0, self.1.sql(), cancelled.clone(), || execute_prepared(&self.0, &self.1, values, answer, cancelled))
     }
 }
 

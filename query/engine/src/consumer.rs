@@ -13,17 +13,30 @@ pub(crate) struct Out<'a> {
     relay: Option<Relay<'a>>,
     /// How many rows of the current result set `each` got; `None` if there is no result set.
     pub rows: Option<u64>,
+    /// The rows of all result sets that `each` got.
+    sent: u64,
+    may_have_relayed: bool,
+    /// The rows that the statements of the text before the current one have changed.
+    pub changed_earlier: u64,
 }
 
 impl<'a> Out<'a> {
     /// A consumer that sees all rows.
     pub fn new(each: &'a mut dyn FnMut(Outcome) -> Result<()>) -> Out<'a> {
-        Out { each, relay: None, rows: None }
+        Out { each, relay: None, rows: None, sent: 0, may_have_relayed: false, changed_earlier: 0 }
+    }
+
+    /// The rows that the client got. Relayed rows bypass the consumer, so `produced` has those of the last query.
+    pub fn returned(&self, produced: u64) -> u64 {
+        let relayed = self.rows.filter(|_| self.may_have_relayed).map_or(0, |rows| produced.saturating_sub(rows));
+        self.sent + relayed
     }
 
     pub fn send(&mut self, outcome: Outcome) -> Result<()> {
         if let Outcome::Rows { batches, .. } | Outcome::More(batches) = &outcome {
-            *self.rows.get_or_insert(0) += batches.iter().map(|batch| batch.num_rows() as u64).sum::<u64>();
+            let rows: u64 = batches.iter().map(|batch| batch.num_rows() as u64).sum();
+            *self.rows.get_or_insert(0) += rows;
+            self.sent += rows;
         }
         (self.each)(outcome)
     }
@@ -48,6 +61,7 @@ impl<'a> Out<'a> {
     /// Runs a query whose rows are handed on as they come.
     pub fn stream<T>(&mut self, run: impl FnOnce(&mut ResultSink<'_>) -> Result<T>) -> Result<()> {
         let (mut begun, relay) = (false, self.relay);
+        self.may_have_relayed = relay.is_some();
         let mut take = |schema: &SchemaRef, batches: Vec<RecordBatch>| {
             let first = !std::mem::replace(&mut begun, true);
             if !first && batches.is_empty() {
@@ -84,7 +98,7 @@ pub(crate) fn propagate_consumer_error<E: From<Error>>(
             stoa_exec::Error::Cancelled.into()
         })
     };
-    let ran = run(&mut Out { each: &mut each, relay, rows: None });
+    let ran = run(&mut Out { relay, ..Out::new(&mut each) });
     match refused {
         // A consumer that waits for its client sees a timeout as a cancellation.
         Some(error) if !ran.as_ref().is_err_and(Error::is_timeout) => Err(error),

@@ -1,81 +1,124 @@
-//! Statements of all sessions of a store: those that run, and the last ones that ended with what each did, for `information_schema`.
+//! Statements of all sessions of a store: those that run, and those that have ended with what each did, for `information_schema`.
+//!
+//! [`without_password`] is the one way from a client's text into a list, a digest, the stored history or the statement log.
 
-use std::collections::{BTreeSet, HashMap, VecDeque};
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
+pub(crate) mod counts;
+mod digest;
+mod log;
+pub(crate) mod pages;
+mod record;
+pub(crate) mod store;
+mod summary;
+#[cfg(test)]
+mod tests;
+pub(crate) mod writer;
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringViewArray, TimestampMicrosecondArray};
-use arrow::util::display::array_value_to_string;
+use arrow::array::RecordBatch;
 use parking_lot::Mutex;
 use stoa_admin::{DEFAULT_POOL, ResourcePools};
+use stoa_error::{Failure, FailureKind};
 use stoa_exec::Profile;
 use stoa_exec::context::profile::NodeProfile;
 use stoa_plan::{Node, Phase, Query};
+use stoa_sql::redact_urls;
 
+pub(crate) use self::counts::Ending;
+pub(crate) use self::store::Finished;
+use self::store::HistoryStore;
 use crate::plan_json::profile_json;
 use crate::sessions::registry::Registry;
 use crate::{Outcome, Result, text_table};
 
-/// Statements that are kept.
-const KEPT: usize = 200;
-/// Bytes of a text that are kept.
-const TEXT: usize = 16 << 10;
-/// A statement that is done sooner is not kept: there may be many thousands of them a second.
+/// A statement that is done sooner is only counted: there may be many thousands of them a second.
 pub(crate) const LEAST: Duration = Duration::from_millis(1);
-/// The plan of a query that takes so long is kept.
-const SLOW: Duration = Duration::from_millis(10);
-
-/// A statement that has ended.
-#[derive(Debug, Default)]
-pub(crate) struct Ended {
-    pub number: u64,
-    pub user: String,
-    pub database: String,
-    pub text: String,
-    /// When it began, in microseconds since 1970.
-    pub began: i64,
-    pub time: Duration,
-    pub error: Option<String>,
-    /// What its last query did.
-    pub ran: Option<Ran>,
-    /// The same as JSON, made when it is asked for.
-    pub json: OnceLock<Option<String>>,
-}
+/// The profile of a query that takes so long is kept, unless it has more bytes.
+const PROFILED: (Duration, usize) = (Duration::from_millis(10), 256 << 10);
+/// Bytes of a text or an error that the log shows.
+const LOGGED: usize = 1000;
+/// Stands for a text with a secret, and counts as one.
+pub(crate) const HIDDEN: &str = "(a statement with a password)";
 
 /// What a query did.
 #[derive(Clone, Debug)]
 pub(crate) struct Ran {
-    pub profile: Arc<Profile>,
-    /// Of a slow one.
-    pub plan: Option<Arc<Query>>,
+    /// Of its result.
+    pub rows: u64,
+    memory: u64,
+    /// Rows read, bytes read, segments skipped and blocks skipped.
+    scanned: [u64; 4],
+    /// Of a slow one, as JSON.
+    profile: Option<String>,
     /// It read a table on which its user lacks SELECT.
-    pub is_restricted: bool,
+    is_restricted: bool,
 }
 
 impl Ran {
     pub fn new(plan: &Query, profile: &Profile, is_restricted: bool) -> Ran {
-        Ran { plan: (profile.wall >= SLOW).then(|| Arc::new(plan.clone())), profile: Arc::new(profile.clone()), is_restricted }
+        let (segments, blocks) = profile.skipped();
+        Ran {
+            rows: profile.nodes.get(&plan.root.id.0).map_or(0, |root| root.rows),
+            memory: profile.peak_memory,
+            scanned: [profile.rows_scanned(), profile.bytes_read(), segments, blocks],
+            profile: (profile.wall >= PROFILED.0).then(|| profile_json(plan, profile)).filter(|json| json.len() <= PROFILED.1),
+            is_restricted,
+        }
     }
 }
 
-impl Ended {
-    fn profile(&self) -> Option<&str> {
-        let made = || self.ran.as_ref().and_then(|ran| Some(profile_json(ran.plan.as_ref()?, &ran.profile)));
-        self.json.get_or_init(made).as_deref()
+fn micros_since_epoch(time: SystemTime) -> u64 {
+    let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
+    since.as_secs().saturating_mul(1_000_000).saturating_add(since.subsec_micros().into())
+}
+
+/// Logs a client's statement that has ended.
+pub(crate) fn log_statement(text: &str, took: Duration, failure: Option<&Failure>, slow: Duration) {
+    let line =
+        |text: String| text[..text.floor_char_boundary(LOGGED)].replace(|c: char| c.is_control() || c.is_whitespace(), " ");
+    let sql = || line(without_password(text));
+    match failure {
+        Some(failure) => {
+            // A refusal names privileges, and quotes no part of the statement.
+            let quoted = if failure.kind == FailureKind::Denied { "" } else { text };
+            let error = || line(error_without_password(quoted, failure.to_string()));
+            tracing::info!(sql = sql(), ?took, error = %error(), "{}", Ending::of_error(failure.kind).name());
+        }
+        None if took > slow => tracing::warn!(sql = sql(), ?took, "slow statement"),
+        None => tracing::debug!(sql = sql(), ?took, "done"),
     }
 }
 
-/// A text as others may see it, without passwords.
+/// A text as others may see it, without passwords, credentials and the secret parts of URLs.
 #[must_use]
 pub fn without_password(text: &str) -> String {
-    if has_password(text) { "(a statement with a password)".to_owned() } else { text.to_owned() }
+    if has_password(text) { HIDDEN.to_owned() } else { redact_urls(text) }
 }
 
 /// The error of a statement for lists and logs. A syntax error may quote a misplaced password.
 #[must_use]
+#[allow(clippy::needless_pass_by_value, reason = "the signature is released")]
 pub fn error_without_password(text: &str, error: String) -> String {
-    if has_password(text) { "(the error of a statement with a password)".to_owned() } else { error }
+    if has_password(text) { "(the error of a statement with a password)".to_owned() } else { redact_urls(&error) }
+}
+
+/// Whether a text in upper case has DuckDB's CREATE SECRET, or gives a string to a name that suggests a secret.
+fn sets_secret(upper: &str) -> bool {
+    let creates = |(at, _): (usize, &str)| {
+        ["CREATE", "REPLACE", "PERSISTENT", "TEMPORARY", "TEMP"].iter().any(|word| upper[..at].trim_end().ends_with(word))
+    };
+    let has_string = |(at, _): (usize, &str)| {
+        // A short distance keeps the search linear.
+        let after = upper.as_bytes()[at..].iter().take(200).skip_while(|byte| byte.is_ascii_alphanumeric() || **byte == b'_');
+        let is_gap = |byte: &&u8| byte.is_ascii_whitespace() || b"=:>(".contains(byte);
+        after.clone().next().is_some_and(|byte| is_gap(&byte))
+            && after.clone().find(|byte| !is_gap(byte)).is_some_and(|byte| b"'\"$".contains(byte))
+    };
+    let names = ["SECRET", "CREDENTIAL", "ACCESS_KEY", "API_KEY", "SESSION_TOKEN"];
+    upper.contains("SECRET") && upper.match_indices("SECRET").any(creates)
+        || names.iter().any(|name| upper.contains(name) && upper.match_indices(name).any(has_string))
 }
 
 /// Whether a text may contain a password or credentials. It is not parsed, because mistyped statements contain passwords too.
@@ -89,6 +132,7 @@ pub fn has_password(text: &str) -> bool {
     upper.contains("IDENTIFIED")
         || upper.contains("PASSWORD")
         || upper.contains("USER") && defines_user()
+        || sets_secret(&upper)
         || stoa_sql::has_credentials(text)
 }
 
@@ -106,11 +150,8 @@ pub struct StatementCounts {
 /// See the module.
 #[derive(Default)]
 pub struct History {
-    ended: Mutex<VecDeque<Arc<Ended>>>,
+    store: Arc<HistoryStore>,
     sessions: Arc<Registry>,
-    done: AtomicU64,
-    failed: AtomicU64,
-    nanos: AtomicU64,
     /// By the ID of a materialized view.
     view_hits: Mutex<HashMap<u64, u64>>,
 }
@@ -122,26 +163,17 @@ impl History {
         &self.sessions
     }
 
-    /// Adds a statement that took so long, if it is worth it.
-    pub(crate) fn add(&self, time: Duration, error: Option<String>, describe: impl FnOnce() -> Ended) {
-        let count = if error.is_some() { &self.failed } else { &self.done };
-        count.fetch_add(1, Ordering::Relaxed);
-        self.nanos.fetch_add(time.as_nanos() as u64, Ordering::Relaxed);
-        if time < LEAST && error.is_none() {
-            return;
+    /// The statements that have ended.
+    #[doc(hidden)]
+    pub fn store(&self) -> &Arc<HistoryStore> {
+        &self.store
+    }
+
+    /// Counts a statement. With an `id`, it gets an entry of its own too.
+    pub(crate) fn add(&self, finished: &Finished<'_>, id: Option<impl FnOnce() -> u64>) {
+        if let (Some(digest), Some(id)) = (self.store.count(finished), id) {
+            self.store.keep(finished, digest, id(), self.sessions.issued());
         }
-        let mut ended = describe();
-        let error = error.map(|error| error_without_password(&ended.text, error));
-        ended.text = without_password(&ended.text);
-        ended.text.truncate(ended.text.floor_char_boundary(TEXT));
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        ended.began = i64::try_from(now.saturating_sub(time).as_micros()).unwrap_or_default();
-        (ended.time, ended.error) = (time, error);
-        let mut kept = self.ended.lock();
-        if kept.len() >= KEPT {
-            kept.pop_front();
-        }
-        kept.push_back(Arc::new(ended));
     }
 
     /// Counts one hit for each materialized view of which a query has read a state.
@@ -172,8 +204,8 @@ impl History {
     /// What has ended since the process began.
     #[must_use]
     pub fn counts(&self) -> StatementCounts {
-        let [done, failed, nanos] = [&self.done, &self.failed, &self.nanos].map(|count| count.load(Ordering::Relaxed));
-        StatementCounts { done, failed, time: Duration::from_nanos(nanos) }
+        let counts::StatementMetrics { endings: [done, failed, cancelled], time, .. } = self.store.metrics();
+        StatementCounts { done, failed: failed + cancelled, time }
     }
 
     /// How many statements run.
@@ -196,36 +228,7 @@ impl History {
     /// As [`History::listing`].
     #[doc(hidden)]
     pub fn listing_for(&self, sees: &dyn Fn(&str) -> bool, is_administrator: bool) -> Result<RecordBatch> {
-        let is_shown = |ran: &&Ran| is_administrator || !ran.is_restricted;
-        let all: Vec<Arc<Ended>> = self.ended.lock().iter().rev().filter(|ended| sees(&ended.user)).cloned().collect();
-        let texts = |of: &dyn Fn(&Ended) -> Option<&str>| {
-            Arc::new(all.iter().map(|ended| of(ended)).collect::<StringViewArray>()) as ArrayRef
-        };
-        let numbers = |of: &dyn Fn(&Ended) -> Option<u64>| {
-            let number = |ended: &Arc<Ended>| of(ended).map(|number| i64::try_from(number).unwrap_or(i64::MAX));
-            Arc::new(all.iter().map(number).collect::<Int64Array>()) as ArrayRef
-        };
-        let counts = |of: fn(&Profile) -> u64| numbers(&|ended| ended.ran.as_ref().filter(is_shown).map(|ran| of(&ran.profile)));
-        let times = TimestampMicrosecondArray::from_iter_values(all.iter().map(|ended| ended.began));
-        let time = |at| array_value_to_string(&times, at).unwrap_or_default().replace('T', " ");
-        let began = Arc::new(StringViewArray::from_iter_values((0..all.len()).map(time)));
-        let columns: [(&str, ArrayRef); 13] = [
-            ("ID", numbers(&|ended| Some(ended.number))),
-            ("USER", texts(&|ended| Some(&ended.user))),
-            ("DB", texts(&|ended| Some(&ended.database))),
-            ("BEGAN", began),
-            ("MICROSECONDS", numbers(&|ended| Some(u64::try_from(ended.time.as_micros()).unwrap_or(u64::MAX)))),
-            ("MEMORY_BYTES", counts(|profile| profile.peak_memory)),
-            ("ROWS_READ", counts(Profile::rows_scanned)),
-            ("BYTES_READ", counts(Profile::bytes_read)),
-            ("SEGMENTS_SKIPPED", counts(|profile| profile.skipped().0)),
-            ("BLOCKS_SKIPPED", counts(|profile| profile.skipped().1)),
-            ("ERROR", texts(&|ended| ended.error.as_deref())),
-            ("INFO", texts(&|ended| Some(&ended.text))),
-            ("PROFILE", texts(&|ended| ended.ran.as_ref().filter(is_shown).and_then(|_| ended.profile()))),
-        ];
-        let columns = columns.map(|(name, column)| (name, column, true));
-        Ok(RecordBatch::try_from_iter_with_nullable(columns).map_err(stoa_exec::Error::from)?)
+        self.store.latest(sees, is_administrator)
     }
 }
 

@@ -64,9 +64,14 @@ pub mod internal {
     pub use crate::ddl::schema::staged_definition;
     pub use crate::ddl::temporary::purge_temporary;
     pub use crate::ddl::variables::stores_session_function;
+    pub use crate::history::counts::{Ending, StatementMetrics};
+    pub use crate::history::pages::{Page, PageCursor, PageRequest, PageSource};
+    pub use crate::history::store::{HistoryOptions, HistoryStore};
+    pub use crate::history::writer::HistoryWriter;
     pub use crate::lock_wait::lock_timeout;
     pub use crate::names::temporary::is_running;
     pub use crate::plan_cache::PlanTarget;
+    pub use crate::session::recorded::run_observed;
     pub use crate::sessions::activity::ListedStatement;
     pub use crate::sessions::ids::{is_session_of, is_statement_of};
     pub use crate::sessions::registry::Registry;

@@ -9,6 +9,9 @@ use stoa_plan::explain::{Explained, tree};
 
 use crate::visible;
 
+/// Bytes of a text in a stored profile.
+const MAX_TEXT: usize = 2048;
+
 /// The plans of a statement, each with its purpose.
 pub(crate) type Plans = [(String, Explained)];
 
@@ -27,11 +30,28 @@ pub(crate) fn of_json(plans: &Plans, profile: Option<&Profile>, reads: &str, (pl
     all
 }
 
-/// The profile of a query that has run.
+/// The profile of a query that has run, for the history.
 pub(crate) fn profile_json(query: &Query, profile: &Profile) -> String {
     stoa_plan::stack::with_depth(query.depth(), || {
-        of_json(&tree(query), Some(profile), "", (Duration::ZERO, profile.wall)).to_string()
+        let mut json = of_json(&tree(query), Some(profile), "", (Duration::ZERO, profile.wall));
+        redact(&mut json);
+        json.to_string()
     })
+}
+
+/// Removes the secret parts of URLs, and cuts long texts such as IN lists.
+fn redact(value: &mut Value) {
+    match value {
+        Value::String(text) => {
+            *text = stoa_sql::redact_urls(text);
+            if text.len() > MAX_TEXT {
+                text.replace_range(text.floor_char_boundary(MAX_TEXT).., "...");
+            }
+        }
+        Value::Array(items) => items.iter_mut().for_each(redact),
+        Value::Object(members) => members.values_mut().for_each(redact),
+        _ => {}
+    }
 }
 
 pub(crate) fn node(plan: &Explained, profile: Option<&Profile>) -> Value {

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringViewArray};
 use parking_lot::Mutex;
 use stoa_admin::{DEFAULT_POOL, PoolCommand, PoolSetting, ResourcePools};
+use stoa_columnstore::internal::private_file;
 
 use crate::cluster_store::ROOT;
 use crate::{Error, Outcome, Result, Store};
@@ -81,7 +82,7 @@ impl PoolFile {
         let path = directory.join(FILE);
         let replace = || {
             let temporary = path.with_extension("new");
-            let mut file = File::create(&temporary)?;
+            let mut file = private_file().create(true).truncate(true).open(&temporary)?;
             file.write_all(&serde_json::to_vec_pretty(&pools)?)?;
             file.sync_all()?;
             fs::rename(&temporary, &path)?;

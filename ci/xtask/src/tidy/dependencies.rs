@@ -40,7 +40,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("protocols/flight", &["error", "files", "functions", "plan", "sql", "exec", "engine", "rpc", "server"]),
     ("client", &["rpc"]),
     ("cluster/leaf", &["replication", "kernels", "schema", "columnstore", "plan", "files", "exec", "rpc", "backup", "ingest"]),
-    ("cluster/consensus", &["replication", "catalog"]),
+    ("cluster/consensus", &["replication", "catalog", "columnstore"]),
     (
         "coordinator",
         &[

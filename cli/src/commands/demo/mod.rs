@@ -37,7 +37,7 @@ pub fn run(args: &DemoArgs) -> Result<()> {
     let (cli, further) = Cli::read_with_defaults(Cli::command(), line).map_err(|error| Error::Invalid(error.to_string()))?;
     let Command::Serve(server) = cli.command else { unreachable!("the arguments name `serve`") };
     let _generator = Generator::start(folder.clone())?;
-    serve::run_then(&server, &further.sessions, &|engine, console| {
+    serve::run_then(&server, &further, &|engine, console| {
         engine.run(&setup(&folder), &CancelToken::default(), &mut |_| Ok(()))?;
         let query = QUERY.replace(' ', "%20");
         let mut out = std::io::stdout();

@@ -14,6 +14,7 @@ use std::time::Duration;
 use parking_lot::{Condvar, Mutex};
 use stoa_columnstore::Fence;
 use stoa_columnstore::disk::Disk;
+use stoa_columnstore::internal::create_private_folder;
 use stoa_rpc::Result;
 use stoa_rpc::replication::{Orders, split_name};
 
@@ -186,7 +187,7 @@ impl Databases {
             return Ok(());
         }
         let scratch = discarded.join(name);
-        if fs::create_dir_all(&discarded).and_then(|()| fs::rename(&folder, &scratch)).is_err() {
+        if create_private_folder(&discarded).and_then(|()| fs::rename(&folder, &scratch)).is_err() {
             return crate::deletion::delete(&folder, &scratch);
         }
         self.sync_folder(&self.root)?;

@@ -1,11 +1,12 @@
 //! The recycle bin of a data directory.
 
 use std::fs;
+use std::io::Write as _;
 use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use stoa_columnstore::internal::reserve_of;
+use stoa_columnstore::internal::{private_file, reserve_of};
 use stoa_plan::names::{DroppedName, TableName};
 
 use crate::recycle_bin::expiry::{CONFIRMATION, EXPIRED};
@@ -64,7 +65,8 @@ fn expire_at_open(store: &Embedded) {
     if unconfirmed.is_empty() {
         let _ = fs::remove_file(path);
     } else if earlier.is_none() || confirmed.is_some() {
-        let _ = fs::write(path, now.to_string());
+        let _ =
+            private_file().create(true).truncate(true).open(path).and_then(|mut file| file.write_all(now.to_string().as_bytes()));
     }
 }
 

@@ -9,6 +9,7 @@ mod create;
 mod create_keys;
 mod defaults;
 mod fixed;
+mod history;
 mod keys;
 mod locks;
 mod materialized_views;
@@ -90,7 +91,8 @@ const TABLES: &[Definition] = &[
         tables::schemata,
     ),
     ("SCHEMA_PRIVILEGES", "GRANTEE TABLE_CATALOG TABLE_SCHEMA PRIVILEGE_TYPE IS_GRANTABLE", users::of_databases),
-    ("STATEMENTS", nodes::STATEMENTS, nodes::statements),
+    ("STATEMENTS", history::STATEMENTS, |source| history::collect(source, history::STATEMENTS)),
+    ("STATEMENT_DIGESTS", history::DIGESTS, |source| history::collect(source, history::DIGESTS)),
     ("STATISTICS", keys::STATISTICS, keys::statistics),
     ("STORED_COLUMNS", nodes::STORED_COLUMNS, nodes::stored_columns),
     ("STORED_SEGMENTS", nodes::STORED_SEGMENTS, nodes::stored_segments),
@@ -116,6 +118,9 @@ const OF_MYSQL: &[Definition] = &[
     ),
     ("user", "Host User", users::users),
 ];
+
+/// Tables of the database `performance_schema`.
+const OF_PERFORMANCE: &[Definition] = &[("events_statements_summary_by_digest", history::BY_DIGEST, history::by_digest)];
 
 /// Where the rows come from.
 struct Source<'a> {
@@ -189,6 +194,7 @@ pub(crate) fn table(view: &View<'_>, (database, name): (&str, &str), wanted: &Wa
     let tables = match database {
         NAME => TABLES,
         "mysql" => OF_MYSQL,
+        "performance_schema" => OF_PERFORMANCE,
         _ => return Ok(None),
     };
     let Some((_, columns, rows)) = tables.iter().find(|(known, ..)| known.eq_ignore_ascii_case(name)) else { return Ok(None) };

@@ -1,4 +1,4 @@
-//! Tables whose rows nodes have: what is stored, statements that ended, metrics. On a cluster each node is asked for its own.
+//! Tables whose rows nodes have: what is stored, and metrics. On a cluster each node is asked for its own.
 
 use std::collections::HashMap;
 
@@ -11,8 +11,6 @@ use super::{Row, Rows, Source, number, text, typed};
 use crate::names::kinds::is_listed;
 use crate::{NodeRows, Store};
 
-pub(super) const STATEMENTS: &str = "#ID USER DB BEGAN #MICROSECONDS #MEMORY_BYTES #ROWS_READ #SEGMENTS_SKIPPED #BLOCKS_SKIPPED ERROR INFO \
-                                     PROFILE #BYTES_READ HOST #PORT";
 pub(super) const METRICS: &str = "@TIME HOST #PORT METRIC LABELS ~VALUE";
 pub(super) const STORED_COLUMNS: &str = "DATABASE_NAME TABLE_NAME COLUMN_NAME #COLUMN_ID COLUMN_TYPE #SORT_KEY #SEGMENTS #ROWS_COUNT #NULLS ENCODING \
                                          #UNCOMPRESSED_SIZE #COMPRESSED_SIZE #INDEX_SIZE HOST #PORT";
@@ -24,11 +22,6 @@ pub(super) const COLUMNAR_SEGMENTS: &str = "DATABASE_NAME TABLE_NAME COLUMN_NAME
                                             #INDEX_SIZE #NULLS #DISTINCT_VALUES";
 /// Columns that have values of rows: NULL without SELECT on the table.
 const VALUES: [&str; 4] = ["MIN_VALUE", "MAX_VALUE", "SEGMENT_MIN_VALUE", "SEGMENT_MAX_VALUE"];
-
-/// Those of the session's user, and all for users with the privilege CLUSTER.
-pub(super) fn statements(source: &Source<'_>) -> Rows {
-    whole(source.view.store.ended_statements()?, STATEMENTS)
-}
 
 /// Those of a pipeline are for the users who may see it.
 pub(super) fn metrics(source: &Source<'_>) -> Rows {

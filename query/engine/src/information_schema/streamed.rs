@@ -12,7 +12,7 @@ use stoa_plan::names::TableName;
 use stoa_plan::{DataType, Value};
 use stoa_sql::Wanted;
 
-use super::{NAME, Row, Rows, Source, pipelines, typed};
+use super::{NAME, Row, Rows, Source, history, pipelines, typed};
 use crate::names::view::View;
 use crate::{GivenTable, Result};
 
@@ -21,16 +21,25 @@ pub(super) type Pages = Box<dyn Iterator<Item = Rows> + Send>;
 pub(super) type Part = Arc<dyn Fn() -> Result<Pages> + Send + Sync>;
 type Parts = fn(&Source<'_>, &CancelToken) -> Result<Vec<Part>>;
 
-const TABLES: &[(&str, &str, Parts)] = &[
-    ("PIPELINES_CURSORS", pipelines::CURSORS, pipelines::cursors),
-    ("PIPELINES_ERRORS", pipelines::ERRORS, pipelines::errors),
-    ("PIPELINES_FILES", pipelines::FILES, pipelines::files),
+/// Where the rows of a table come from.
+#[derive(Clone, Copy)]
+enum Origin {
+    Parts(Parts),
+    History,
+}
+
+const TABLES: &[(&str, &str, Origin)] = &[
+    ("PIPELINES_CURSORS", pipelines::CURSORS, Origin::Parts(pipelines::cursors)),
+    ("PIPELINES_ERRORS", pipelines::ERRORS, Origin::Parts(pipelines::errors)),
+    ("PIPELINES_FILES", pipelines::FILES, Origin::Parts(pipelines::files)),
+    ("STATEMENTS", history::STATEMENTS, Origin::History),
+    ("STATEMENT_DIGESTS", history::DIGESTS, Origin::History),
 ];
 
-fn find(view: &View<'_>, name: &str) -> Option<(&'static str, Parts)> {
+fn find(view: &View<'_>, name: &str) -> Option<(&'static str, Origin)> {
     let (database, table) = TableName::decode(name).resolve(view.store.database_name());
-    let (_, columns, parts) = TABLES.iter().find(|(known, ..)| known.eq_ignore_ascii_case(table))?;
-    (database == NAME).then_some((*columns, *parts))
+    let (_, columns, origin) = TABLES.iter().find(|(known, ..)| known.eq_ignore_ascii_case(table))?;
+    (database == NAME).then_some((*columns, *origin))
 }
 
 /// Whether a name in a statement refers to such a table.
@@ -46,12 +55,18 @@ pub(crate) fn streamed_table(
     wanted: &Wanted,
     cancel: &CancelToken,
 ) -> Result<Option<GivenTable>> {
-    let Some((columns, parts)) = find(view, name) else { return Ok(None) };
-    let rows = Streamed { parts: parts(&Source { view, wanted }, cancel)?, types: typed(columns).map(|(_, ty)| ty).collect() };
+    let Some((columns, origin)) = find(view, name) else { return Ok(None) };
+    let source = Source { view, wanted };
+    let rows: Arc<dyn ExternalTable> = match origin {
+        Origin::Parts(parts) => {
+            Arc::new(Streamed { parts: parts(&source, cancel)?, types: typed(columns).map(|(_, ty)| ty).collect() })
+        }
+        Origin::History => Arc::new(history::Table::new(&source, columns)),
+    };
     Ok(Some(GivenTable {
         name: format!("{NAME}.{} {number}", TableName::decode(name).table),
         columns: typed(columns).map(|(name, ty)| (name.to_owned(), ty)).collect(),
-        rows: Arc::new(rows),
+        rows,
         count: None,
     }))
 }

@@ -223,8 +223,11 @@ impl Session {
         relay: Option<Relay<'_>>,
         each: &mut dyn FnMut(Outcome) -> std::result::Result<(), E>,
     ) -> std::result::Result<(), E> {
-        self.dispatcher
-            .request(sql, (cancel, progress), relay, each, |out| self.dispatcher.here().run_all(sql, cancel, progress, out))
+        let source = stoa_sql::Source::of(sql);
+        let shape = source.shape();
+        self.dispatcher.request((sql, &shape), (cancel, progress), relay, each, |out| {
+            self.dispatcher.here().run_shaped((source, &shape), cancel, progress, out)
+        })
     }
 
     /// Runs an administrative command, as its statement.
@@ -416,17 +419,19 @@ impl Session {
     ) -> std::result::Result<(), E> {
         propagate_consumer_error(&mut self.dispatcher.cx().exporting(each), None, |out| {
             let session = self.dispatcher.here();
-            let mut run = |cancel: &CancelToken| {
+            let run = |cancel: &CancelToken, out: &mut Out<'_>| {
                 let mut query = query.clone();
                 session.queries().check_submitted(&mut query)?;
                 stoa_sql::lower_keys(&mut query);
-                session.queries().rows(&session.queries().physical(query)?, cancel, progress, &mut *out)
+                session.queries().rows(&session.queries().physical(query)?, cancel, progress, out)
             };
-            let run = |cancel: &CancelToken| {
-                session.cx().with_replan(cancel, || session.transactions().with_fresh_catalog(|| run(cancel)))
-            };
-            let run = || session.transactions().limits().limit(Workload::Select, cancel, run).map_err(visible::visible_error);
-            self.dispatcher.recorded("(a plan)", cancel, progress, run)
+            session.cx().diagnostics.set_affected_rows(None);
+            self.dispatcher.recorded(("(a plan)", &stoa_sql::Shape::of("(a plan)")), (cancel, progress), out, |out| {
+                let run = |cancel: &CancelToken| {
+                    session.cx().with_replan(cancel, || session.transactions().with_fresh_catalog(|| run(cancel, out)))
+                };
+                session.transactions().limits().limit(Workload::Select, cancel, run).map_err(visible::visible_error)
+            })
         })
     }
 

@@ -14,7 +14,7 @@ pub(crate) mod ingest;
 mod named;
 pub(crate) mod pipelines;
 pub(crate) mod prepared;
-mod recorded;
+pub(crate) mod recorded;
 pub(crate) mod replay_safety;
 mod set;
 mod show;

@@ -98,6 +98,9 @@ impl Dispatcher {
         out: &mut Out<'_>,
     ) -> Result<()> {
         let named = self.prepared.lock().get(name).cloned().ok_or_else(|| missing(name))?;
+        if crate::has_password(named.source.as_source().text()) {
+            self.cx().activity.secrets.increment();
+        }
         let values = arguments.map_or(Ok(vec![]), |arguments| self.evaluate(arguments, cancel))?;
         let takes = named.arguments.iter().max().map_or(0, |last| last + 1);
         if takes != values.len() {

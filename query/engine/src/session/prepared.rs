@@ -86,7 +86,7 @@ impl Session {
         progress: &Progress,
         each: &mut dyn FnMut(Outcome) -> std::result::Result<(), E>,
     ) -> std::result::Result<(), E> {
-        self.dispatcher.request(prepared.sql(), (cancel, progress), None, each, |out| {
+        self.dispatcher.request((prepared.sql(), prepared.shape()), (cancel, progress), None, each, |out| {
             self.dispatcher.run_with_values(prepared, values, cancel, progress, out)
         })
     }

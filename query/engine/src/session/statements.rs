@@ -29,8 +29,9 @@ impl Session {
         progress: &Progress,
         each: &mut dyn FnMut(Outcome) -> std::result::Result<(), E>,
     ) -> std::result::Result<(), E> {
-        self.dispatcher.request(source.written(), (cancel, progress), None, each, |out| {
-            self.dispatcher.here().run_script(source, cancel, progress, out)
+        let shape = source.shape();
+        self.dispatcher.request((source.written(), &shape), (cancel, progress), None, each, |out| {
+            self.dispatcher.here().run_shaped((source, &shape), cancel, progress, out)
         })
     }
 
@@ -47,7 +48,7 @@ impl Session {
         progress: &Progress,
         each: &mut dyn FnMut(Outcome) -> std::result::Result<(), E>,
     ) -> std::result::Result<(), E> {
-        self.dispatcher.request(text, (cancel, progress), None, each, |out| {
+        self.dispatcher.request((text, &Shape::of(text)), (cancel, progress), None, each, |out| {
             self.dispatcher.run_one(statement.clone(), text, cancel, progress, out)
         })
     }
@@ -57,7 +58,7 @@ impl Dispatcher {
     /// Runs a client's request, with its entry in the history and its diagnostics.
     pub(crate) fn request<E: From<Error>>(
         &self,
-        sql: &str,
+        text: (&str, &Shape),
         (cancel, progress): (&CancelToken, &Progress),
         relay: Option<Relay<'_>>,
         each: &mut dyn FnMut(Outcome) -> std::result::Result<(), E>,
@@ -68,7 +69,7 @@ impl Dispatcher {
         let relay = relay.filter(|_| !self.cx().variables.native_types());
         propagate_consumer_error(&mut self.cx().exporting(each), relay, |out| {
             self.cx().diagnostics.begin_statement();
-            let ended = self.recorded(sql, cancel, progress, || run(out).map_err(visible::visible_error));
+            let ended = self.recorded(text, (cancel, progress), out, |out| run(out).map_err(visible::visible_error));
             self.cx().diagnostics.end_statement(out.rows, &ended);
             ended
         })
@@ -85,12 +86,22 @@ impl Dispatcher {
         progress: &Progress,
         out: &mut Out<'_>,
     ) -> Result<()> {
-        let (session, shape) = (self.hinted(source.max_execution_time()), source.shape());
-        if let Some(done) = session.run_cached(&shape, cancel, progress, out) {
+        self.run_shaped((source, &source.shape()), cancel, progress, out)
+    }
+
+    pub(super) fn run_shaped(
+        &self,
+        (source, shape): (Source<'_>, &Shape),
+        cancel: &CancelToken,
+        progress: &Progress,
+        out: &mut Out<'_>,
+    ) -> Result<()> {
+        let session = self.hinted(source.max_execution_time());
+        if let Some(done) = session.run_cached(shape, cancel, progress, out) {
             return done;
         }
         match source.parse() {
-            Ok(statements) => session.run_parsed(statements, (&shape, source.text()), cancel, progress, out),
+            Ok(statements) => session.run_parsed(statements, (shape, source.text()), cancel, progress, out),
             Err(error) => self.run_script(self.with_constants(source).ok_or(error)?.as_source(), cancel, progress, out),
         }
     }
@@ -157,6 +168,7 @@ impl Dispatcher {
                 if out.rows.is_some() {
                     out.send(Outcome::More(vec![]))?;
                 }
+                out.changed_earlier += self.cx().diagnostics.affected_rows().unwrap_or(0);
                 self.cx().diagnostics.end_statement(out.rows.take(), &Ok(()));
                 self.cx().diagnostics.begin_statement();
             }

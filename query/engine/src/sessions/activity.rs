@@ -10,9 +10,11 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 use stoa_exec::{CancelToken, Progress};
+use stoa_sql::Shape;
 
 use super::report::{SessionReport, StatementReport};
 use super::waits::Wait;
+use crate::history::{Ending, Finished};
 use crate::{Error, Result, Store, Transaction, has_password, without_password};
 
 /// Bytes of a text that lists show.
@@ -36,8 +38,26 @@ pub struct Activity {
     next: AtomicU64,
     /// Whether its statements are not worth a place among those that ended.
     watches: AtomicBool,
+    /// The statements that the session has begun to record.
+    pub(crate) recorded: Counter,
+    /// The executions of named statements whose arguments may be secrets.
+    pub(crate) secrets: Counter,
     /// Created by the first statement, when the user is known.
     pub(crate) types: OnceLock<stoa_plan::types::internal::TypeQuota>,
+}
+
+/// Tells a caller whether something has happened during a call.
+#[derive(Default)]
+pub(crate) struct Counter(AtomicU64);
+
+impl Counter {
+    pub fn get(&self) -> u64 {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    pub fn increment(&self) {
+        self.0.fetch_add(1, Ordering::Relaxed);
+    }
 }
 
 struct Client {
@@ -201,7 +221,11 @@ impl Activity {
         std::ptr::from_ref(self).addr()
     }
 
-    pub(super) fn user(&self) -> &str {
+    pub(crate) fn host(&self) -> Option<IpAddr> {
+        self.client.get().map(|client| client.host)
+    }
+
+    pub(crate) fn user(&self) -> &str {
         self.client.get().map_or(&self.user, |client| &client.user)
     }
 
@@ -228,9 +252,28 @@ impl Activity {
         self.watches.store(true, Ordering::Relaxed);
     }
 
-    /// Whether a statement that took so long is kept among those that ended.
-    pub(crate) fn keeps(&self, time: Duration) -> bool {
-        time >= LONG || !self.watches.load(Ordering::Relaxed)
+    /// A statement of this session that succeeded without rows.
+    pub(crate) fn finished<'a>(&'a self, store: &'a dyn Store, text: &'a str, shape: &'a Shape, time: Duration) -> Finished<'a> {
+        Finished {
+            user: &self.user,
+            client: self.host(),
+            database: store.database_name(),
+            text,
+            shape,
+            time,
+            ending: Ending::Done,
+            error: None,
+            returned: 0,
+            changed: 0,
+            ran: None,
+            is_forwarded: false,
+        }
+    }
+
+    /// Adds a statement to the history.
+    pub(crate) fn record(&self, store: &dyn Store, finished: &Finished<'_>, id: impl FnOnce() -> u64) {
+        let is_kept = finished.is_notable() && (finished.time >= LONG || !self.watches.load(Ordering::Relaxed));
+        store.history().add(finished, is_kept.then_some(id));
     }
 
     /// Morsels of the statement that are done, and those of what has begun; zeros if that is not known.

@@ -31,6 +31,9 @@ pub trait Coordinators {
     /// The result of [`Sessions::local`] on each, by address; `None` without a reply.
     fn list_sessions(&self, with_holders: bool) -> Vec<(String, Option<Vec<SessionReport>>)>;
 
+    /// The statement history of each, by address.
+    fn histories(&self) -> Vec<(String, crate::history::pages::PageSource)>;
+
     /// Calls [`Registry::kill`] on the one that issued the ID.
     ///
     /// # Errors

@@ -49,6 +49,16 @@ impl Registry {
         if node == 0 { count } else { ids::statement(node, count) }
     }
 
+    /// How many statement IDs were issued.
+    pub(crate) fn issued(&self) -> u64 {
+        self.statement_count.load(Ordering::Relaxed)
+    }
+
+    /// Skips the IDs of an earlier process, which its history has.
+    pub(crate) fn continue_after(&self, issued: u64) {
+        self.statement_count.fetch_max(issued, Ordering::Relaxed);
+    }
+
     /// An ID that no session has.
     pub fn session_id(&self, node: u64) -> u32 {
         loop {

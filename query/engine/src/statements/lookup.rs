@@ -9,7 +9,7 @@ use stoa_plan::Literal;
 use stoa_sql::Shape;
 
 use super::Queries;
-use crate::history::Ended;
+use crate::history::{Finished, log_statement};
 use crate::plan_cache::{Body, Compiled, CompiledQuery, Invocation};
 use crate::transaction::open::Open;
 use crate::{Result, Store, Transaction};
@@ -45,11 +45,11 @@ impl Queries {
             }
             Answer::Batches(found) => Answer::Batches(self.with_metadata(found, kept)),
         };
-        self.count_lookup(store, began, sql);
         let rows = match &answer {
             Answer::Row(..) => 1,
             Answer::Batches((_, batches)) => batches.iter().map(|batch| batch.num_rows() as u64).sum(),
         };
+        self.count_lookup((sql, shape), began, rows);
         self.cx().diagnostics.begin_statement();
         self.cx().diagnostics.end_statement(Some(rows), &Ok(()));
         Some(take(answer))
@@ -93,16 +93,14 @@ impl Queries {
         (self.client_schema(&schema, &kept.metadata).into_owned(), batches)
     }
 
-    fn count_lookup(&self, store: &Arc<dyn Store>, began: Instant, sql: &str) {
-        let time = began.elapsed();
-        if self.cx().activity.keeps(time) {
-            store.history().add(time, None, || Ended {
-                number: store.history().sessions().statement_id(store.deployment().node()),
-                user: "root".to_owned(),
-                database: store.database_name().to_owned(),
-                text: sql.to_owned(),
-                ..Ended::default()
-            });
+    fn count_lookup(&self, (sql, shape): (&str, &Shape), began: Instant, returned: u64) {
+        let (time, store, activity) = (began.elapsed(), self.store(), &self.cx().activity);
+        let id = || store.history().sessions().statement_id(store.deployment().node());
+        activity.record(store, &Finished { returned, ..activity.finished(store, sql, shape, time) }, id);
+        let slow = store.history().store().options().slow_query;
+        if time > slow {
+            let _span = tracing::info_span!("statement", user = activity.user(), database = store.database_name()).entered();
+            log_statement(sql, time, None, slow);
         }
     }
 }

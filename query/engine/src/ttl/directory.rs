@@ -1,11 +1,12 @@
 //! Expiry in a data directory.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::Write;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use stoa_columnstore::internal::private_file;
 use stoa_exec::CancelToken;
 
 use super::{TtlOptions, TtlTimer, tables, ttl_warning};
@@ -49,7 +50,7 @@ impl Drop for TtlThread {
 fn tick(store: &Embedded, timer: &mut TtlTimer, cancel: &CancelToken) {
     // Overwriting in place works on a full disk, and one sector is written atomically.
     let save = |state: String| {
-        let file = File::options().write(true).create(true).truncate(false).open(store.database().root().join(CLOCK_FILE));
+        let file = private_file().create(true).truncate(false).open(store.database().root().join(CLOCK_FILE));
         let _ = file.and_then(|mut file| file.write_all(format!("{state:127}\n").as_bytes()));
     };
     if timer.tick(store, &save, cancel) {
