@@ -12,6 +12,7 @@ use crate::nodes::{Cluster, text};
 use crate::operations::{page, value};
 use crate::serve::{Server, sql, start};
 
+const SLOW: &str = "SELECT a, max(md5(concat(a, i))) FROM t, generate_series(1, 100000) g(i) GROUP BY a";
 const SECRETS: [&str; 5] = [
     "CREATE USER u IDENTIFIED 'sesame'",
     "CREATE SECRET (TYPE s3, KEY_ID 'k', SECRET 'sesame')",
@@ -50,19 +51,19 @@ fn the_history_of_a_server_survives_a_kill_and_damage() {
     let data = folder.path().join("data");
     let server = serve(&data, &[]);
     sql(&data, "CREATE TABLE t (a INT); INSERT INTO t VALUES (1), (2); INSERT INTO t VALUES (3); CREATE RESOURCE POOL small");
-    sql(&data, "SELECT a, sleep(0.04) FROM t");
-    let entry = "SELECT user, client, db, rows_returned, rows_read, profile LIKE '%Scan t%', length(digest) \
-                 FROM information_schema.statements WHERE info = 'SELECT a, sleep(0.04) FROM t'";
+    sql(&data, SLOW);
+    let entry = "SELECT user, client, db, rows_returned, rows_read > 0, profile LIKE '%Scan t%', length(digest) \
+                 FROM information_schema.statements WHERE info LIKE 'SELECT a, max(md5%'";
     let totals = "SELECT sum(calls), sum(errors), sum(rows_changed) FROM information_schema.statement_digests \
                   WHERE digest_text = 'INSERT INTO t VALUES (...)'";
     let of_mysql = "SELECT count_star, sum_rows_affected FROM performance_schema.events_statements_summary_by_digest \
                     WHERE digest_text LIKE 'INSERT%'";
     let check = || {
         let found = [entry, totals, of_mysql].map(|query| rows(&sql(&data, query)));
-        assert_eq!(found, ["root,127.0.0.1,stoa,3,3,true,16", "2,0,3", "2,3"]);
+        assert_eq!(found, ["root,127.0.0.1,stoa,3,true,true,16", "2,0,3", "2,3"]);
     };
     check();
-    wait_until("the totals are saved", || is_in_a_file(&data.join("history"), "SELECT a, sleep(?) FROM t"));
+    wait_until("the totals are saved", || is_in_a_file(&data.join("history"), "generate_series(?, ?)"));
     assert_private(&all_below(&data));
     server.kill();
     for path in files(&data, "history") {
@@ -87,22 +88,23 @@ fn a_server_has_metrics_health_and_a_slow_log_without_secrets() {
     let (data, input) = (folder.path().join("data"), folder.path().join("input"));
     fs::create_dir(&input).unwrap();
     fs::write(input.join("a.csv"), "x\n").unwrap();
-    let server = serve(&data, &["--metrics", "127.0.0.1:0", "--slow-query", "0.05", "--files", input.to_str().unwrap()]);
+    let server = serve(&data, &["--metrics", "127.0.0.1:0", "--slow-query", "0.005", "--files", input.to_str().unwrap()]);
     let log = || fs::read_to_string(data.with_extension("log")).unwrap();
     let address = log().split_once("health checks address=").unwrap().1.lines().next().unwrap().to_owned();
     assert!(page(&address, "GET /health").1.starts_with("ok\n"));
 
-    sql(&data, "SELECT sleep(0.06)");
-    assert!(log().lines().any(|line| line.contains("slow statement") && line.contains("sleep(0.06)")), "{}", log());
+    sql(&data, "CREATE TABLE t (a INT); INSERT INTO t VALUES (1)");
+    sql(&data, SLOW);
+    assert!(log().lines().any(|line| line.contains("slow statement") && line.contains(SLOW)), "{}", log());
     for statement in SECRETS {
         assert!(!stoa(&["sql", "-c", statement, "--data"]).arg(&data).output().unwrap().status.success(), "{statement}");
     }
     let metrics = page(&address, "GET /metrics").1;
     assert_eq!(value(&metrics, "stoa_statements_total{outcome=\"failed\"}"), 5.0);
-    assert!(value(&metrics, "stoa_statement_seconds_bucket{le=\"0.05\"}") < value(&metrics, "stoa_statement_seconds_count"));
+    assert!(value(&metrics, "stoa_statement_seconds_bucket{le=\"0.005\"}") < value(&metrics, "stoa_statement_seconds_count"));
     assert_eq!(rows(&sql(&data, "SELECT count(error) FROM information_schema.statements")), "5");
 
-    sql(&data, "CREATE TABLE t (a INT); INSERT INTO t VALUES (1); OPTIMIZE TABLE t FLUSH; CREATE TABLE u (a INT)");
+    sql(&data, "OPTIMIZE TABLE t FLUSH; CREATE TABLE u (a INT)");
     flip_bit(&files(&data, "segment")[0], |length| length / 2);
     sql(
         &data,

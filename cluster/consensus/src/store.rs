@@ -59,8 +59,9 @@ impl Store {
     pub fn open(folder: &Path) -> Result<Store> {
         let io = |error| StoreError::Io(folder.display().to_string(), error);
         create_private_folder(folder).map_err(io)?;
-        let file = private_file().read(true).create(true).truncate(false).open(folder.join("raft.redb")).map_err(io)?;
-        let store = Store { db: Database::builder().create_file(file).map_err(redb)? };
+        let path = folder.join("raft.redb");
+        private_file().create(true).truncate(false).open(&path).map_err(io)?;
+        let store = Store { db: Database::create(path).map_err(redb)? };
         match store.try_value::<u32>(VERSION)? {
             Some(FORMAT) => {}
             Some(other) => return Err(StoreError::Format(other)),

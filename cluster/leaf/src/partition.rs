@@ -44,6 +44,8 @@ pub(crate) struct Home {
 impl Home {
     /// Opens a data directory for use. Every copy builds its own view states, so that a promoted replica has them.
     pub fn open(&self, folder: &Path) -> stoa_columnstore::Result<Arc<Database>> {
+        // Opening creates the folder of the database too, and reports a failure, but would not make it private.
+        let _ = folder.parent().map(stoa_columnstore::internal::create_private_folder);
         let database = self.journal.attach(folder, || Database::open(folder, self.options.clone()))?;
         database.set_view_builder(self.view_builder.clone());
         Ok(database)

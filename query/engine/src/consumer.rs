@@ -16,14 +16,14 @@ pub(crate) struct Out<'a> {
     /// The rows of all result sets that `each` got.
     sent: u64,
     may_have_relayed: bool,
-    /// The rows that the statements of the text before the current one have changed.
-    pub changed_earlier: u64,
+    /// The text has several statements, which the history has one by one.
+    pub has_parts: bool,
 }
 
 impl<'a> Out<'a> {
     /// A consumer that sees all rows.
     pub fn new(each: &'a mut dyn FnMut(Outcome) -> Result<()>) -> Out<'a> {
-        Out { each, relay: None, rows: None, sent: 0, may_have_relayed: false, changed_earlier: 0 }
+        Out { each, relay: None, rows: None, sent: 0, may_have_relayed: false, has_parts: false }
     }
 
     /// The rows that the client got. Relayed rows bypass the consumer, so `produced` has those of the last query.

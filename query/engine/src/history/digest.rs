@@ -39,10 +39,10 @@ pub(super) fn digest(shape: &Shape) -> (u64, String) {
     let text = printed(&folded(&tokens(key)));
     // With unbalanced or double quotes, a password may look like a name.
     let has_only_names = !shape.literals().is_empty() && !key.contains('"');
-    let mut text = match has_password(key) {
-        true if has_only_names => text,
-        true => HIDDEN.to_owned(),
-        false => without_password(&text),
+    let mut text = match (has_password(key), has_only_names) {
+        (true, true) => text,
+        (true, false) => HIDDEN.to_owned(),
+        (false, _) => without_password(&text),
     };
     // A record stores numbers below the maximum.
     let digest = stoa_columnstore::checksum(text.as_bytes()) >> 1;

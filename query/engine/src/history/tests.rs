@@ -149,7 +149,7 @@ fn point_queries_are_counted_once_on_either_path() {
         session.look_up_text(&sql, |_| at_once += 1).unwrap_or_else(|| run(&sql));
     }
     assert!((1..20).contains(&at_once), "{at_once}");
-    assert_eq!((calls(session.store().history(), "root"), session.store().history().counts().done), (21, 21));
+    assert_eq!((calls(session.store().history(), "root"), session.store().history().counts().done), (22, 22));
 }
 
 #[test]

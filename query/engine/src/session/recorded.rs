@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use stoa_error::Failure;
 use stoa_exec::{CancelToken, Progress};
-use stoa_sql::Shape;
+use stoa_sql::{Shape, Source};
 
 use super::Dispatcher;
 use crate::consumer::Out;
@@ -64,26 +64,54 @@ impl Dispatcher {
         out: &mut Out<'_>,
         run: impl FnOnce(&mut Out<'_>) -> Result<()>,
     ) -> Result<()> {
-        let (store, activity, diagnostics) = (self.current_store(), &self.cx().activity, &self.cx().diagnostics);
+        let running = self.cx().activity.begin(&*self.current_store(), sql, cancel)?;
+        self.cx().activity.follow(cancel, progress);
+        self.measured((sql, shape), running.id, cancel, out, |out| self.cx().type_quota().apply(|| run(out)))
+    }
+
+    /// Runs one of several statements of a text. Each gets its own entry in the history, in place of the text.
+    pub(super) fn recorded_part(
+        &self,
+        sql: &str,
+        cancel: &CancelToken,
+        out: &mut Out<'_>,
+        run: impl FnOnce(&mut Out<'_>) -> Result<()>,
+    ) -> Result<()> {
+        out.has_parts = true;
+        let store = &self.cx().store;
+        let id = store.history().sessions().statement_id(store.deployment().node());
+        let source = Source::of(sql);
+        self.measured((source.text(), &source.shape()), id, cancel, &mut Out::new(&mut |outcome| out.send(outcome)), run)
+    }
+
+    fn measured(
+        &self,
+        (sql, shape): (&str, &Shape),
+        id: u64,
+        cancel: &CancelToken,
+        out: &mut Out<'_>,
+        run: impl FnOnce(&mut Out<'_>) -> Result<()>,
+    ) -> Result<()> {
+        let (activity, diagnostics) = (&self.cx().activity, &self.cx().diagnostics);
         diagnostics.ran.lock().take();
-        let running = activity.begin(&*store, sql, cancel)?;
-        activity.follow(cancel, progress);
         activity.recorded.increment();
-        let (id, began, secrets) = (running.id, Instant::now(), activity.secrets.get());
-        let ended = self.cx().type_quota().apply(|| run(out));
-        drop(running);
+        let (began, secrets) = (Instant::now(), activity.secrets.get());
+        let ended = run(out);
         let time = began.elapsed();
+        if out.has_parts {
+            return ended;
+        }
         // A client that has enough rows ends a query in the same way.
         let wanted = |error: &&Error| !matches!(error, Error::Exec(stoa_exec::Error::Cancelled)) || cancel.check().is_err();
         let (error, ran) = (ended.as_ref().err().filter(wanted), diagnostics.ran.lock().take());
         let text = if activity.secrets.get() == secrets { sql } else { HIDDEN };
-        // A USE may have been among them.
+        // It may have been a USE.
         let store = self.current_store();
         let finished = Finished {
             ending: error.map_or(Ending::Done, |error| Ending::of_error(error.kind())),
             error: error.map(ToString::to_string),
             returned: out.returned(ran.as_ref().map_or(0, |ran| ran.rows)),
-            changed: out.changed_earlier + diagnostics.affected_rows().filter(|_| ended.is_ok()).unwrap_or(0),
+            changed: diagnostics.affected_rows().filter(|_| ended.is_ok()).unwrap_or(0),
             ran,
             is_forwarded: self.cx().client.is_forwarded,
             ..activity.finished(&*store, text, shape, time)

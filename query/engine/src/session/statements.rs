@@ -168,16 +168,17 @@ impl Dispatcher {
                 if out.rows.is_some() {
                     out.send(Outcome::More(vec![]))?;
                 }
-                out.changed_earlier += self.cx().diagnostics.affected_rows().unwrap_or(0);
                 self.cx().diagnostics.end_statement(out.rows.take(), &Ok(()));
                 self.cx().diagnostics.begin_statement();
             }
-            let ParsedStatement { statement, text, .. } = self.inlined(parsed)?;
             if is_alone {
+                let ParsedStatement { statement, text, .. } = self.inlined(parsed)?;
                 return self.run_one(self.with_shape(statement, shape, sql), &text, cancel, progress, out);
             }
-            let session = self.hinted(Source::of(&text).max_execution_time());
-            session.run_one(statement, &text, cancel, progress, &mut Out::new(&mut |outcome| out.send(outcome)))?;
+            self.recorded_part(&parsed.text.clone(), cancel, out, |out| {
+                let ParsedStatement { statement, text, .. } = self.inlined(parsed)?;
+                self.hinted(Source::of(&text).max_execution_time()).run_one(statement, &text, cancel, progress, out)
+            })?;
         }
         Ok(())
     }
