@@ -16,6 +16,8 @@ pub(crate) mod further;
 mod latency;
 mod load;
 #[cfg(feature = "cluster")]
+mod monitoring;
+#[cfg(feature = "cluster")]
 mod nodes;
 #[cfg(feature = "cluster")]
 pub(crate) mod origin;

@@ -39,6 +39,8 @@ mod scrubbing;
 #[cfg(feature = "cluster")]
 mod settings;
 mod shell;
+#[cfg(feature = "cluster")]
+mod statement_metrics;
 mod statements;
 
 pub use arrow;

@@ -15,6 +15,8 @@ pub struct FurtherArgs {
     pub(crate) origin: Origin,
     #[cfg(feature = "cluster")]
     pub(crate) additional_secret: String,
+    #[cfg(feature = "cluster")]
+    pub(crate) monitoring: super::monitoring::MonitoringArgs,
     /// That of `stoa cluster start`.
     #[cfg(feature = "cluster")]
     pub(crate) compatibility: Option<Compatibility>,
@@ -27,6 +29,7 @@ impl FurtherArgs {
         FurtherArgs {
             sessions: sessions::further_defaults(matches),
             latency: LatencyArgs::read(matches),
+            monitoring: super::monitoring::MonitoringArgs::read(matches),
             origin: Origin::read(command, matches, arguments),
             additional_secret: matches
                 .try_get_one::<String>(nodes::ADDITIONAL_SECRET)

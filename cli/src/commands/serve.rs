@@ -2,10 +2,11 @@
 
 use std::io::Write as _;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use stoa_engine::Embedded;
 use stoa_engine::internal::announced_version;
+use stoa_engine::{Embedded, Store as _};
 use stoa_exec::AdmissionLimits;
 use stoa_rpc::{Io, Limits, Security, Tls, TlsFiles, serve_mysql};
 use stoa_server::{Connections, Directory, Server, Sharing};
@@ -16,9 +17,32 @@ use crate::args::further::FurtherArgs;
 use crate::engine::Engine;
 use crate::hangup::{Hangup, allow_lists};
 use crate::machine::Machine;
-use crate::operations::{log_at, recorder, signals, wind_down};
-use crate::samples::{self, ServedDirectory};
+use crate::operations::{Pages, Watched, log_at, recorder, signals, wind_down};
 use crate::{Error, Result, scrubbing, settings};
+
+/// A server, as monitoring sees it.
+struct Served {
+    store: Arc<Embedded>,
+    is_closed: AtomicBool,
+}
+
+impl Watched for Served {
+    fn health(&self) -> std::result::Result<Vec<String>, String> {
+        if self.is_closed.load(Ordering::Relaxed) {
+            return Err("this server is shutting down".to_owned());
+        }
+        let database = self.store.database();
+        let maintenance = database.maintenance_error().map(|error| format!("a flush, compaction or checkpoint failed: {error}"));
+        Ok(database.options().integrity.warnings().into_iter().chain(maintenance).chain(self.store.ttl_warnings()).collect())
+    }
+
+    fn record(&self) {
+        metrics::gauge!("stoa_queries_running").set(self.store.history().statements_running() as f64);
+        scrubbing::record(&self.store.database().options().integrity);
+        metrics::gauge!("stoa_ttl_paused_tables").set(self.store.ttl_warnings().len() as f64);
+        stoa_engine::ttl_counters().into_iter().for_each(|(name, value)| metrics::counter!(name).absolute(value));
+    }
+}
 
 /// Runs the command.
 ///
@@ -48,20 +72,24 @@ pub(super) fn run_then(args: &ServeArgs, further: &FurtherArgs, ready: &dyn Fn(&
     let hangup = Hangup::block()?;
     let signal = signals()?;
     let handle = recorder()?;
-    let engine = Engine::open_with(&args.engine, args.engine.ttl.into(), |store| configured(store, args, further))?;
+    let engine = Engine::open_with(&args.engine, args.engine.ttl.into(), |store| configured(store, args, &further.sessions))?;
     let global = engine.store().global_settings();
     let (reloaded, announced) = (global.clone(), global.clone());
     hangup.serve(&security, &further.origin, move |lists, origin| settings::reload(&reloaded, lists, origin))?;
-    let (machine, store) = (Machine::watch(engine.directory())?, engine.store().clone());
-    let measured = Arc::new(ServedDirectory { handle, machine, store });
-    samples::take(&measured)?;
+    let (machine, history, monitoring) = (Machine::watch(engine.directory())?, engine.store().history(), &further.monitoring);
+    history.store().set_options(monitoring.history);
+    let _history = history.persist(engine.directory(), machine.has_room())?;
     let database = engine.store().database();
     if let Some(reserve) = stoa_columnstore::internal::reserve_of(database) {
         reserve.make_permanent();
     }
     let _scrubbed = scrubbing::start(&args.scrub, Arc::new(database.clone()), &database.options().integrity)?;
     let (io, connections) = (Io::start("stoa-io")?, Arc::new(Connections::default()));
-    connections.bind(stoa_engine::Store::history(&**engine.store()));
+    connections.bind(history);
+    let served = Arc::new(Served { store: engine.store().clone(), is_closed: AtomicBool::new(false) });
+    let admission = engine.store().admission().ok_or_else(|| Error::Invalid("the server has no query limits".into()))?.clone();
+    let pages = Pages { handle, admission, machine, node: served.clone(), history: Some(history.store().clone()) };
+    let _watched = pages.serve(&io, monitoring.metrics.as_deref(), args.insecure || monitoring.insecure_metrics)?;
     let password = &args.engine.password;
     let backend = Arc::new(Directory::new(engine.store().clone(), password).with_files_below(&args.files));
     let limits = Limits { connections: args.connections, insecure: args.insecure };
@@ -88,6 +116,7 @@ pub(super) fn run_then(args: &ServeArgs, further: &FurtherArgs, ready: &dyn Fn(&
     // A signal came, or its handler is gone.
     let _ = signal.recv();
     drop(signal);
+    served.is_closed.store(true, Ordering::Relaxed);
     drop(pipelines);
     own.close();
     console.close();

@@ -128,6 +128,7 @@ mod split;
 mod sql_functions;
 mod staging;
 mod statement_calls;
+mod statement_history;
 mod streaming;
 mod system_tables;
 mod tpch;
