@@ -1,4 +1,4 @@
-"""Clients of the MySQL protocol, with `stoa serve` and with a cluster: each reads every type, writes, prepares and gets errors.
+"""MySQL and HTTP clients, with `stoa serve` and with a cluster: each reads every type, writes, prepares and gets errors.
 
 Packages that are not installed are left out, and named. docs/clients/drivers.md has the versions that were tested.
 """
@@ -154,6 +154,46 @@ def singlestoredb(login: dict[str, Any]) -> None:
         loads(connection)
         cancels(connection, module.connect(**login))
         expect("t" in [row["Name"] for row in map(dict, connection.show.tables())], True)
+
+
+def data_api(login: dict[str, Any]) -> None:
+    """singlestoredb over HTTP, which has no transactions and cannot send bytes."""
+    module = importlib.import_module("singlestoredb")
+    connection = module.connect("http://{user}:{password}@{host}:{port}/{database}".format(**login))
+    expect(connection.is_connected(), True)
+    cursor = connection.cursor()
+    cursor.execute("DROP TABLE IF EXISTS t")
+    cursor.execute(f"CREATE TABLE t ({COLUMNS})")
+    rows = [(*ROW[:-1], b"\x00\xff'\\".hex()), (None,) * len(ROW)]
+    expect(cursor.executemany(f"INSERT INTO t VALUES ({'%s, ' * (len(ROW) - 1)}unhex(%s))", rows), 2)
+    cursor.execute("SELECT * FROM t ORDER BY i DESC")
+    expect([tuple(row) for row in cursor.fetchall()], [ROW, rows[1]])
+    for text in TEXTS:
+        cursor.execute("SELECT %(text)s, count(*) FROM t WHERE s = %(text)s", {"text": text})
+        expect([tuple(row) for row in cursor.fetchall()], [(text, int(text == ROW[2]))])
+    errors(connection)
+    values = {
+        "BIGINT UNSIGNED": 2**64 - 1,
+        "DECIMAL(38,10)": Decimal("1234567890123456789012345678.0123456789"),
+        "FLOAT": 1.0,
+        "TIME(6)": datetime.timedelta(hours=30, microseconds=500),
+        "YEAR": 2024,
+        "MEDIUMINT": -1,
+        "CHAR(2)": "ab",
+        "ENUM('a', 'b')": "b",
+        "JSON": {"a": [1, None]},
+    }
+    columns = ", ".join(f"c{number} {name}" for number, name in enumerate(values))
+    cursor.execute(f"CREATE OR REPLACE TABLE t ({columns})")
+    cursor.execute(f"INSERT INTO t VALUES ({', '.join(['%s'] * len(values))})", list(values.values()))
+    cursor.execute("SELECT * FROM t")
+    expect([repr(value) for value in cursor.fetchone()], [repr(value) for value in values.values()])
+    cursor.execute("SELECT 'nan'::DOUBLE AS a, '-inf'::DOUBLE AS a, %s AS a", [10**30])
+    expect([repr(value) for value in cursor.fetchone()], ["nan", "-inf", repr(Decimal(10**30))])
+    expect([column[0] for column in cursor.description], ["a"] * 3)
+    late = "SELECT n + 9223372036854275807 FROM generate_series(1, 600000) AS g(n)"
+    expect(code_of(connection, late), 1690)
+    cursor.execute("DROP TABLE t")
 
 
 def connector(login: dict[str, Any]) -> None:
@@ -393,6 +433,7 @@ CLIENTS: list[Callable[[dict[str, Any]], None]] = [
     pymysql,
     mysqlclient,
     singlestoredb,
+    data_api,
     connector,
     sqlalchemy,
     reflection,
@@ -421,7 +462,8 @@ def on_directory(stoa: str) -> int:
         server = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
         try:
             assert server.stdout is not None
-            return run_all("data directory", r":(\d+)$", server.stdout.readline().strip(), "")
+            output = "".join(server.stdout.readline() for _ in range(3))
+            return run_all("data directory", output, "")
         finally:
             server.terminate()
             server.wait(timeout=60)
@@ -436,7 +478,7 @@ def on_cluster(stoa: str) -> int:
         try:
             secret = re.search(r"STOA_SECRET=(\w+)", started.stdout)
             password = secret.group(1) if secret else ""
-            failed = run_all("cluster", r"mysql .*--port (\d+)", started.stdout, password)
+            failed = run_all("cluster", started.stdout, password)
             return max(failed, lost_coordinator(Path(folder), password))
         finally:
             subprocess.run([stoa, "cluster", "stop", "--dir", folder], capture_output=True, timeout=120)
@@ -514,17 +556,17 @@ def write(driver: Any, first: int, ports: list[int], login: dict[str, Any], busy
         written += 1
 
 
-def run_all(what: str, port: str, output: str, password: str) -> int:
-    """Each client, with the reason if it fails. The port is found in the output of what was started."""
-    found = re.search(port, output)
-    if found is None:
+def run_all(what: str, output: str, password: str) -> int:
+    """Each client, with the reason if it fails. The ports are found in the output of what was started."""
+    found, web = re.search(r"mysql .*--port (\d+)", output), re.search(r"http://[\d.]+:(\d+)", output)
+    if found is None or web is None:
         print(f"{what}: it did not start: {output}")
         return 1
     login = {"host": "127.0.0.1", "port": int(found.group(1)), "user": "root", "password": password, "database": "stoa"}
     failed = 0
     for client in CLIENTS:
         try:
-            client(login)
+            client({**login, "port": int(web.group(1))} if client is data_api else login)
             print(f"{what}, {client.__name__}: ok")
         except ModuleNotFoundError as error:
             print(f"{what}, {client.__name__}: left out ({error})")

@@ -1,5 +1,6 @@
 //! The console of a server: a port for browsers.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use stoa_console::Console;
@@ -25,9 +26,10 @@ pub(super) fn serve(
     limits: &Limits,
     guarded: bool,
     backend: Arc<dyn Backend>,
+    data: &Path,
 ) -> Result<(Io, Listener, String)> {
     let io = Io::start("stoa-console")?;
-    let console = Arc::new(Console::new(backend, guarded));
+    let console = Arc::new(Console::new(backend, guarded).with_spool_folder(data));
     let open = |address: &str| serve_web(&io, address, security, limits.clone(), guarded, console.clone());
     let listener = listen(address, USUAL, open)?;
     let scheme = if security.tls.accepts() { "https" } else { "http" };

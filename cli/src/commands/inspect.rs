@@ -4,7 +4,7 @@ use std::io::Write as _;
 
 use arrow::datatypes::DataType as ArrowType;
 use comfy_table::Cell;
-use stoa_columnstore::{ColumnInfo, Datum, Segment, Table, bound_text};
+use stoa_columnstore::{ColumnInfo, Datum, Segment, Table, TableKind, bound_text};
 
 use crate::Result;
 use crate::args::InspectArgs;
@@ -25,7 +25,7 @@ pub fn run(args: &InspectArgs) -> Result<()> {
     match &args.table {
         None => overview(&engine),
         Some(name) => {
-            let table = engine.database().table(name).filter(|table| table.def.pipeline().is_none());
+            let table = engine.database().table(name).filter(|table| is_shown(table));
             let table = table.ok_or_else(|| stoa_columnstore::Error::NoSuchTable(name.clone()))?;
             for number in 0..table.partitions.len() {
                 for scanned in table.scanned(number)? {
@@ -35,6 +35,10 @@ pub fn run(args: &InspectArgs) -> Result<()> {
             Ok(())
         }
     }
+}
+
+fn is_shown(table: &Table) -> bool {
+    !matches!(table.def.kind(), TableKind::Pipeline | TableKind::IngestKeys)
 }
 
 /// A line a column of every table: sizes summed over the segments.
@@ -54,8 +58,7 @@ fn overview(engine: &Engine) -> Result<()> {
         "index",
     ]);
     let mut total = 0;
-    for table in engine.database().tables().into_iter().filter(|table| !table.def.is_dropped() && table.def.pipeline().is_none())
-    {
+    for table in engine.database().tables().into_iter().filter(|table| !table.def.is_dropped() && is_shown(table)) {
         let mut segments = Vec::new();
         for number in 0..table.partitions.len() {
             segments.extend(table.scanned(number)?.into_iter().map(|scanned| scanned.segment));

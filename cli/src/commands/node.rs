@@ -313,7 +313,8 @@ fn serve_clients(
 fn serve_console(args: &CoordinatorArgs, address: &str, security: &Security, service: &Coordinator) -> Result<(Io, Listener)> {
     let secret = &args.node.secret;
     let backend = Arc::new(MySqlBackend::new(service.clone(), secret));
-    let (io, listener, line) = console::serve(Some(address), security, &args.node.limits(), !secret.is_empty(), backend)?;
+    let (io, listener, line) =
+        console::serve(Some(address), security, &args.node.limits(), !secret.is_empty(), backend, &args.node.data)?;
     writeln!(std::io::stdout(), "{line}")?;
     Ok((io, listener))
 }

@@ -66,7 +66,7 @@ pub(super) fn run_then(args: &ServeArgs, further: &SessionDefaults, ready: &dyn 
     let guarded = !password.is_empty();
     let listener = serve_mysql(&io, &args.mysql_listen, &security, limits.clone(), guarded, server)?;
     let (_console_io, console, console_line) =
-        console::serve(args.http.as_deref(), &security, &limits, guarded, backend.clone())?;
+        console::serve(args.http.as_deref(), &security, &limits, guarded, backend.clone(), engine.directory())?;
     let flight = flight::serve(args.flight.as_deref(), &security, &limits, guarded, backend)?;
     // Stoa's own programs that find the directory in use go on through this port.
     let mut own = Sharing::start(&io, engine.store().clone(), engine.directory())?;

@@ -57,6 +57,7 @@ mod generated_ids;
 mod global_keys;
 mod hand_over;
 mod history;
+mod http_api;
 mod identity;
 mod index_scans;
 mod integer_key_groups;

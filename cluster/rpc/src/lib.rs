@@ -67,6 +67,9 @@ pub mod internal {
     pub use crate::statement::{Reply, Request};
     pub use crate::tick::until_tick;
     pub use crate::transaction::locks::PendingLocks;
+    pub use crate::web::PLAIN;
+    pub use crate::web::exchange::{WebExchange, WebStream};
+    pub use crate::web::request_body::{BodyError, BodyReader};
 }
 
 #[cfg(feature = "flight")]

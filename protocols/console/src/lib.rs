@@ -1,4 +1,4 @@
-//! The console: a page that shows what a server does, and runs statements.
+//! The console: a page that shows what a server does, and runs statements. Its port also has the HTTP API for programs (`api`).
 //!
 //! The page asks for everything by SQL: a request logs in, runs statements in a session of the user, or cancels one. So it shows no more than
 //! the user may see, and every panel can name its statement. Invariants:
@@ -9,14 +9,17 @@
 
 #![forbid(unsafe_code)]
 
+mod api;
 mod logins;
 mod run;
 
 use std::net::IpAddr;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use serde::Deserialize;
 use serde_json::json;
+use stoa_rpc::internal::WebExchange;
 use stoa_rpc::session::Cancelled;
 use stoa_rpc::{WebRequest, WebResponse, WebService};
 use stoa_server::Backend;
@@ -51,6 +54,8 @@ pub struct Console {
     logins: Arc<Logins>,
     /// Whether users need a password.
     guarded: bool,
+    /// Where uploads wait that cannot be read as a stream.
+    spool_folder: PathBuf,
 }
 
 /// What a request asks for.
@@ -77,7 +82,14 @@ impl Console {
     /// The page over a backend; `guarded`: users need a password.
     #[must_use]
     pub fn new(backend: Arc<dyn Backend>, guarded: bool) -> Console {
-        Console { backend, logins: Logins::start(), guarded }
+        Console { backend, logins: Logins::start(), guarded, spool_folder: std::env::temp_dir() }
+    }
+
+    /// The same, with another folder for the temporary files of uploads.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_spool_folder(self, folder: &Path) -> Console {
+        Console { spool_folder: folder.to_owned(), ..self }
     }
 
     fn post(&self, request: &WebRequest, cancelled: &Cancelled) -> WebResponse {
@@ -147,20 +159,29 @@ impl Console {
         WebResponse { status: 200, content_type: JSON, cookie: None, body: body.into_bytes() }
     }
 
+    /// Refuses a name that someone else may have given to this machine.
+    fn check_host(&self, request: &WebRequest) -> Result<(), String> {
+        let name = host_name(&request.host);
+        if self.guarded || name.eq_ignore_ascii_case("localhost") || name.parse::<IpAddr>().is_ok() {
+            return Ok(());
+        }
+        Err(format!("host '{name}' is not allowed: a server without a password accepts only localhost and IP addresses"))
+    }
+
     /// Why a request is not answered at all.
     fn refusal(&self, request: &WebRequest) -> Option<WebResponse> {
-        let name = host_name(&request.host);
-        let is_here = name.eq_ignore_ascii_case("localhost") || name.parse::<IpAddr>().is_ok();
-        if !self.guarded && !is_here {
-            let what =
-                format!("host '{name}' is not allowed: a server without a password accepts only localhost and IP addresses");
-            return Some(refused(403, &what));
+        if let Err(why) = self.check_host(request) {
+            return Some(refused(403, &why));
         }
         (request.is_post && request.mark != "console").then(|| refused(403, "cross-origin requests are not allowed"))
     }
 }
 
 impl WebService for Console {
+    fn exchange(&self, exchange: WebExchange) {
+        if api::has_path(&exchange.request().path) { api::serve(self, exchange) } else { exchange.answer_by(self) }
+    }
+
     fn answer(&self, request: &WebRequest, cancelled: &Cancelled) -> WebResponse {
         if let Some(refusal) = self.refusal(request) {
             return refusal;

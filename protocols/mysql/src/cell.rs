@@ -48,6 +48,20 @@ impl Cell<'_> {
         })
     }
 
+    /// Appends its form in the text protocol, without a length. NULL has none.
+    #[doc(hidden)]
+    pub fn append_text(self, out: &mut Vec<u8>) {
+        match self {
+            Cell::Null => {}
+            Cell::Bytes(bytes) => out.extend_from_slice(bytes),
+            _ => {
+                let length = out.len();
+                self.text(out);
+                out.remove(length);
+            }
+        }
+    }
+
     /// Inlined, so that a loop over a column dispatches on its type once a value, not twice.
     #[inline(always)]
     pub(crate) fn text(self, out: &mut Vec<u8>) {

@@ -97,6 +97,12 @@ impl Rows {
         self.rows == 0
     }
 
+    /// The values of a row.
+    #[doc(hidden)]
+    pub fn cells(&self, row: usize) -> impl Iterator<Item = Cell<'_>> {
+        self.columns.iter().map(move |column| column.cell(row))
+    }
+
     /// Writes a row.
     ///
     /// # Errors

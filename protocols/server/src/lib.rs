@@ -25,6 +25,12 @@ mod session;
 mod statements;
 mod tokens;
 
+/// Items that Stoa's other crates need, and that carry no promise of compatibility.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::parameters::decimal;
+}
+
 use std::sync::Arc;
 
 use stoa_rpc::{MySqlClient, MySqlError, MySqlService, MySqlSession};

@@ -22,7 +22,8 @@ pub(crate) fn literal(value: Sent, whole: bool) -> Result<Literal, String> {
 }
 
 /// `-12.50` as 1250 with two digits after the point. An exponent moves the point: `1E-8`.
-pub(crate) fn decimal(text: &str) -> Option<(DataType, Value)> {
+#[must_use]
+pub fn decimal(text: &str) -> Option<(DataType, Value)> {
     let (text, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
     let digits = text.strip_prefix(['+', '-']).unwrap_or(text);
     let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));

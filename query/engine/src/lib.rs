@@ -61,6 +61,7 @@ mod writes;
 pub mod internal {
     pub use crate::authorization::account::Account;
     pub use crate::authorization::requirements::Requirements;
+    pub use crate::context::upload::{Upload, Uploaded};
     pub use crate::ddl::schema::staged_definition;
     pub use crate::ddl::temporary::purge_temporary;
     pub use crate::ddl::variables::stores_session_function;

@@ -36,7 +36,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("query/sql/fuzz", &["plan", "sql"]),
     ("cluster/rpc", &["types", "schema", "error", "admin", "replication", "mysql", "nested", "packing", "scheduler"]),
     ("protocols/server", &["error", "columnstore", "mysql", "plan", "sql", "exec", "engine", "rpc"]),
-    ("protocols/console", &["error", "columnstore", "plan", "files", "sql", "exec", "engine", "rpc", "server"]),
+    ("protocols/console", &["json", "error", "columnstore", "mysql", "plan", "files", "sql", "exec", "engine", "rpc", "server"]),
     ("protocols/flight", &["error", "files", "functions", "plan", "sql", "exec", "engine", "rpc", "server"]),
     ("client", &["rpc"]),
     ("cluster/leaf", &["replication", "kernels", "schema", "columnstore", "plan", "files", "exec", "rpc", "backup", "ingest"]),

@@ -3,6 +3,7 @@
 use std::io::Read;
 use std::sync::Arc;
 
+use super::upload::Uploading;
 use crate::{Clients, FileAccess};
 
 /// See the module.
@@ -18,11 +19,21 @@ pub(crate) struct Client {
     /// The files that statements may use, unless a cluster decides that.
     pub file_access: FileAccess,
     pub files: Option<ClientFiles>,
+    /// What COPY reads instead of a file.
+    pub upload: Option<Arc<Uploading>>,
 }
 
 impl Default for Client {
     fn default() -> Client {
-        Client { mysql: false, is_forwarded: false, connection: None, others: None, file_access: FileAccess::All, files: None }
+        Client {
+            mysql: false,
+            is_forwarded: false,
+            connection: None,
+            others: None,
+            file_access: FileAccess::All,
+            files: None,
+            upload: None,
+        }
     }
 }
 

@@ -3,6 +3,7 @@
 pub(crate) mod client;
 pub(crate) mod diagnostics;
 mod pools;
+pub(crate) mod upload;
 mod user_variables;
 pub(crate) mod variables;
 

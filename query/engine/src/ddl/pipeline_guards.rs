@@ -6,6 +6,7 @@ use stoa_plan::names::{TableName, without_tags};
 use stoa_sql::{Access, PipelineStatement, Statement};
 
 use super::Ddl;
+use crate::names::kinds::is_load_state;
 use crate::names::same_name;
 use crate::names::temporary::is_temporary;
 use crate::{Error, Result, Store};
@@ -36,8 +37,8 @@ impl Ddl<'_> {
         if matches!(statement, Statement::Query(_)) || statement.access() == Access::Write {
             return Ok(());
         }
-        if statement.clone().names_mut().iter().any(|name| TableName::decode(name).is_pipeline()) {
-            return Err(Error::Invalid("this name is reserved for pipelines".into()));
+        if statement.clone().names_mut().iter().any(|name| is_load_state(name)) {
+            return Err(Error::Invalid("this name is reserved for pipelines and idempotency keys".into()));
         }
         let Statement::Pipeline(statement) = statement else { return Ok(()) };
         let Some(TableName { database, table: name }) = statement.name().map(TableName::decode) else { return Ok(()) };

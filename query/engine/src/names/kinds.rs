@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use stoa_columnstore::{MaterializedView, TableDef, TableKind};
 use stoa_error::Cause;
-use stoa_plan::names::{TableName, shown, without_tags};
+use stoa_plan::names::{LocalName, TableName, shown, without_tags};
 use stoa_sql::SqlError;
 
 use crate::names::same_name;
@@ -66,6 +66,11 @@ pub(crate) fn or_view(error: Error, store: &dyn Store, name: &str, operation: Op
 /// If it is a sequence or a pipeline.
 pub fn check_modifiable(def: &TableDef) -> Result<()> {
     Operation::Modify.check(def)
+}
+
+/// Whether a name is that of a table in which the engine keeps the state of loads. No statement can use it.
+pub(crate) fn is_load_state(name: &str) -> bool {
+    matches!(TableName::decode(name).local(), LocalName::Pipeline(_) | LocalName::IngestKeys)
 }
 
 /// Whether SHOW TABLES and `information_schema` list a stored table or view for the session.

@@ -93,7 +93,7 @@ impl View<'_> {
 
 impl Catalog for View<'_> {
     fn table(&self, name: &str) -> Option<TableInfo> {
-        if self.is_temporary_view(name) || TableName::decode(name).is_pipeline() {
+        if self.is_temporary_view(name) || super::kinds::is_load_state(name) {
             return None;
         }
         self.store.table(self.hidden(name).as_deref().unwrap_or(name)).map(|def| table_info(&def))

@@ -75,7 +75,7 @@ pub(super) fn show_merge_status(queries: &Queries, table: Option<&str>) -> Resul
     }
     let mut rows = Vec::new();
     for status in queries.store().merge_status()? {
-        if !TableName::decode(&status.table).is_pipeline() && table.is_none_or(|table| status.table.eq_ignore_ascii_case(table)) {
+        if !kinds::is_load_state(&status.table) && table.is_none_or(|table| status.table.eq_ignore_ascii_case(table)) {
             let numbers = [status.segments, status.to_merge, status.rows_in_memory, status.deleted_rows].map(|n| n.to_string());
             let [segments, to_merge, in_memory, deleted] = numbers;
             let state = status.state.map_or("", |state| state.name()).to_owned();

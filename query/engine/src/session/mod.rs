@@ -20,6 +20,7 @@ mod set;
 mod show;
 mod statements;
 mod stored_programs;
+mod upload;
 mod with_changes;
 
 use std::collections::{BTreeMap, BTreeSet};

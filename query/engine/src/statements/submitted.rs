@@ -38,6 +38,9 @@ impl Queries {
     fn check_scan(&self, scan: &mut Scan) -> Result<Arc<TableDef>> {
         self.store().deployment().check_read(&scan.table)?;
         let def = existing(self.store(), &scan.table)?;
+        if def.kind() == stoa_columnstore::TableKind::IngestKeys {
+            return Err(stoa_columnstore::Error::NoSuchTable(scan.table.clone()).into());
+        }
         scan.reference = def.reference;
         scan.shard_key = def.encoded_shard_key();
         if scan.source() == ScanSource::Latest {

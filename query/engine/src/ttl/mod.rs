@@ -11,12 +11,13 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use clock::TtlClock;
-use stoa_columnstore::{SchemaChange, TableDef, TableState};
+use stoa_columnstore::{SchemaChange, TableDef, TableKind, TableState, Ttl};
 use stoa_exec::CancelToken;
 
 use crate::ddl::Ddl;
 use crate::recycle_bin::wall_clock;
 use crate::writes::Writes;
+use crate::writes::copy::KEY_RETENTION_DAYS;
 use crate::{Error, Result, Store, parse_retention};
 
 pub(crate) use directory::TtlThread;
@@ -72,7 +73,8 @@ pub fn ttl_counters() -> [(&'static str, u64); 2] {
 /// The warning about a table whose expiry is paused.
 #[must_use]
 pub fn ttl_warning(database: &str, def: &TableDef) -> Option<String> {
-    let (reason, name) = (def.ttl().filter(|_| !def.is_dropped())?.paused.as_ref()?, format!("{database}.{}", def.name));
+    let is_shown = !def.is_dropped() && def.kind() != TableKind::IngestKeys;
+    let (reason, name) = (def.ttl().filter(|_| is_shown)?.paused.as_ref()?, format!("{database}.{}", def.name));
     Some(format!("TTL expiry of table {name} is paused because {reason}: to continue, run ALTER TABLE {name} RESUME TTL"))
 }
 
@@ -139,7 +141,8 @@ impl TtlTimer {
             warnings.extend(ttl_warning(database, &now));
             if let Some(error) = result.err().filter(|_| now == *def) {
                 FAILURES.fetch_add(1, Ordering::Relaxed);
-                warnings.insert(format!("TTL expiry of table {database}.{} failed and will be retried: {error}", def.name));
+                let name = crate::visible::visible(&def.name);
+                warnings.insert(format!("TTL expiry of table {database}.{name} failed and will be retried: {error}"));
             }
         }
         warnings.difference(&self.warnings).for_each(|warning| tracing::warn!("{warning}"));
@@ -147,12 +150,28 @@ impl TtlTimer {
     }
 
     fn expire(&self, store: &Arc<dyn Store>, def: &TableDef, cancel: &CancelToken) -> Result<()> {
+        if def.kind() == TableKind::IngestKeys {
+            return self.expire_keys(store, def, cancel);
+        }
         let Some(ttl) = def.ttl().filter(|ttl| ttl.paused.is_none()) else { return Ok(()) };
         let Some(now) = self.clock.time_for(ttl.since) else {
             let (table, def) = (def.table_version(), def.clone().with_paused_ttl(CLOCK_JUMPED));
             return store.commit_schema(vec![SchemaChange::Alter { table, def }]);
         };
         EXPIRED_ROWS.fetch_add(Ddl { writes: &Writes::internal(store.clone()) }.expire(def, now, cancel)?, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// No statement can resume the TTL of idempotency keys. Where another would pause, their retention period starts again.
+    fn expire_keys(&self, store: &Arc<dyn Store>, def: &TableDef, cancel: &CancelToken) -> Result<()> {
+        let Some(ttl) = def.ttl() else { return Ok(()) };
+        let Some(now) = self.clock.time_for(ttl.since).filter(|_| ttl.paused.is_none()) else {
+            let resumed = def.clone().with_ttl(Some(Ttl { since: wall_clock(), paused: None, ..ttl.clone() }))?;
+            return store.commit_schema(vec![SchemaChange::Alter { table: def.table_version(), def: resumed }]);
+        };
+        if now.saturating_sub(ttl.since) >= u64::from(KEY_RETENTION_DAYS) * 86_400_000_000 {
+            Ddl { writes: &Writes::internal(store.clone()) }.expire(def, now, cancel)?;
+        }
         Ok(())
     }
 }

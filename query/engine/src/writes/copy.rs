@@ -4,7 +4,9 @@
 //! (`ScanSource::LeafFiles`), and each receives its share with the fragment. If they fail, the statement is retried with the coordinator
 //! reading the files.
 
+mod idempotency;
 mod on_leaves;
+mod upload;
 
 use std::cell::RefCell;
 use std::path::{Path, PathBuf};
@@ -27,6 +29,9 @@ use crate::names::files::or_cancelled;
 use crate::statements::adaptive;
 use crate::transaction::lock_waits;
 use crate::{Error, FileRows, Result, Rows, count, file_table};
+
+/// How long the idempotency key of an upload is kept.
+pub(crate) const KEY_RETENTION_DAYS: u32 = 7;
 
 pub(crate) fn copy(writes: &Writes, copy: &Copy, dialect: Dialect, cancel: &CancelToken) -> Result<String> {
     match copy {
@@ -72,8 +77,8 @@ fn read(writes: &Writes, copy: &CopyFrom, dialect: Dialect, cancel: &CancelToken
         return Err(Error::Known(Cause::NoColumn, format!("column '{name}' does not exist in table '{}'", def.name)));
     }
     let of_client = writes.cx().client.files.as_ref().filter(|_| copy.local);
-    let stop = Cancel(cancel.flag().clone());
-    let paths = if of_client.is_some() {
+    let (stop, uploading) = (Cancel(cancel.flag().clone()), writes.cx().client.upload.as_deref());
+    let paths = if of_client.is_some() || uploading.is_some() {
         vec![PathBuf::from(&copy.path)]
     } else {
         writes.names().file_access()?.expand(&copy.path, &stop)?
@@ -86,8 +91,12 @@ fn read(writes: &Writes, copy: &CopyFrom, dialect: Dialect, cancel: &CancelToken
         paths,
         options: given.for_reading().map_err(Error::Invalid)?,
         of_client,
+        body: None,
         casts: writes.cx().casts(dialect),
     };
+    if let Some(uploading) = uploading {
+        return upload::read(writes, load, copy, uploading, cancel).map(|()| String::new());
+    }
     let is_pipe = of_client.is_none() && load.paths.iter().any(|path| is_pipe(path));
     let (rows, rejected) = if copy.on_duplicate == OnDuplicate::Refuse
         && let Some(rows) = load.run_on_leaves(writes, named, cancel)?
@@ -188,6 +197,8 @@ struct Load<'a> {
     casts: CastRules,
     /// Where the file is if it is the client's.
     of_client: Option<&'a ClientFiles>,
+    /// The content of the one file, if it is an upload.
+    body: Option<&'a upload::Body<'a>>,
 }
 
 impl Load<'_> {
@@ -200,6 +211,11 @@ impl Load<'_> {
         let target = self.target()?;
         let mut rejected = Rejected::new(&self.def.name, self.options.skip_bad_rows);
         let threads = std::thread::available_parallelism().map_or(1, usize::from);
+        if let (Some(body), [path]) = (self.body, &self.paths[..]) {
+            let sink = &mut FileRows { rows, path, rejected: &mut rejected };
+            body.with_source(path, &self.options, &target, |source| source.with_casts(self.casts).read(&target, threads, sink))?;
+            return Ok(None);
+        }
         if let (Some(files), [name]) = (self.of_client, &self.paths[..]) {
             let input = files(&name.to_string_lossy()).map_err(|error| Error::Invalid(format!("{}: {error}", name.display())))?;
             let source = Source::of_stream(input, name, &self.options, Some(&target))?.with_casts(self.casts);

@@ -107,6 +107,10 @@ impl Origins {
         self.rows += rows as u64;
     }
 
+    pub fn rows(&self) -> u64 {
+        self.rows
+    }
+
     fn of(&self, row: u64) -> Option<&Origin> {
         self.runs.get(self.runs.partition_point(|run| run.start <= row).checked_sub(1)?)
     }

@@ -103,18 +103,42 @@ impl WriteStream {
     /// Writes the staged rows in a transaction of the caller, who rolls it back after an error and may then call this again.
     /// Returns the number of inserted and replaced rows.
     pub fn apply(&mut self, transaction: &mut dyn Transaction) -> Result<u64> {
+        self.follow_definition(transaction)?;
+        let WriteStream { writes, def, ctx, staged, origins, .. } = self;
+        let Some(operator) = staged else { return Ok(0) };
+        let host = SessionHost { writes, def, values: &[], ctx };
+        let counts = operator.apply(&mut Located(Target { transaction, def }, origins), &host, &mut |_, _| Ok(()))?;
+        Ok(counts.inserted + counts.updated)
+    }
+
+    /// As [`WriteStream::apply`], in a transaction that does nothing else with the table, so that many rows can go straight to segments.
+    /// That path cannot name the line of a duplicate key, and so is not for tables with unique keys.
+    pub fn apply_in_bulk(&mut self, transaction: &mut dyn Transaction) -> Result<u64> {
+        self.follow_definition(transaction)?;
+        let is_bulk = self.def.unique_keys.is_empty() && self.origins.rows() >= self.writes.store().insert_rows() as u64;
+        let Some(operator) = self.staged.as_ref().filter(|_| is_bulk) else { return self.apply(transaction) };
+        let (sender, batches) = std::sync::mpsc::sync_channel(1);
+        let send = move || {
+            let sent = operator.each_batch(|rows| sender.send(Ok(Some(rows))).map_err(|_| stoa_exec::Error::Cancelled));
+            drop(sender.send(sent.map(|()| None)));
+        };
+        std::thread::scope(|scope| {
+            let spawned = std::thread::Builder::new().name("stoa-load".to_owned()).spawn_scoped(scope, send);
+            spawned.map_err(|error| Error::retryable(format!("cannot start a thread: {error}")))?;
+            let next = move || batches.recv().unwrap_or(Err(stoa_exec::Error::Cancelled)).map_err(Error::from).transpose();
+            transaction.bulk_insert(&self.def, &mut std::iter::from_fn(next), &self.ctx)
+        })
+    }
+
+    /// Checks that the transaction sees the table that the rows are for, or a later version to which they carry over.
+    fn follow_definition(&mut self, transaction: &dyn Transaction) -> Result<()> {
         self.admission.note_activity(true);
         // A table without an identity has not been altered, so another revision means another table.
         let is_later = |seen: &Arc<TableDef>| seen.identity() != 0 && carries_over(seen, &self.def);
         if let Some(later) = transaction.table(&self.def.name).filter(is_later) {
             self.carry_over(later)?;
         }
-        let WriteStream { writes, def, ctx, staged, origins, .. } = self;
-        check_same(transaction, def)?;
-        let Some(operator) = staged else { return Ok(0) };
-        let host = SessionHost { writes, def, values: &[], ctx };
-        let counts = operator.apply(&mut Located(Target { transaction, def }, origins), &host, &mut |_, _| Ok(()))?;
-        Ok(counts.inserted + counts.updated)
+        check_same(transaction, &self.def)
     }
 
     /// Converts the staged rows for a table that was altered while they arrived.
