@@ -191,7 +191,7 @@ def data_api(login: dict[str, Any]) -> None:
     cursor.execute("SELECT 'nan'::DOUBLE AS a, '-inf'::DOUBLE AS a, %s AS a", [10**30])
     expect([repr(value) for value in cursor.fetchone()], ["nan", "-inf", repr(Decimal(10**30))])
     expect([column[0] for column in cursor.description], ["a"] * 3)
-    late = "SELECT n + 9223372036854275807 FROM generate_series(1, 600000) AS g(n)"
+    late = "SELECT repeat('x', 50), n + 9223372036851775807 FROM generate_series(2400000, 3100000) AS g(n)"
     expect(code_of(connection, late), 1690)
     cursor.execute("DROP TABLE t")
 

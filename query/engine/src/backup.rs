@@ -71,8 +71,26 @@ pub fn restore(database: &Arc<Database>, from: Origin<'_>, cancel: &CancelToken)
         let of_clusters = "it contains only cluster backups: run RESTORE on a cluster";
         return Err(from.failed(if all.is_empty() { "no backup found" } else { of_clusters }));
     };
+    drop_orphaned_keys(database)?;
     let tables = place.restore(database, (name, MANIFEST))?;
     Ok(format!("backup {name}: {} restored", count(tables, "table")))
+}
+
+/// No statement can drop idempotency keys, so they must not keep an otherwise empty directory from being restored.
+fn drop_orphaned_keys(database: &Arc<Database>) -> Result<()> {
+    let mut tables = database.tables();
+    tables.retain(|table| !table.def.is_dropped());
+    let has_views = database.views().iter().any(|(name, _)| {
+        let name = stoa_plan::names::TableName::decode(name);
+        !name.is_dropped() && name.local() != stoa_plan::names::LocalName::Accounts
+    });
+    if let [keys] = &tables[..]
+        && keys.def.kind() == stoa_columnstore::TableKind::IngestKeys
+        && !has_views
+    {
+        database.drop_table(keys.name(), true)?;
+    }
+    Ok(())
 }
 
 /// The database of a backup of a cluster, as the backup describes it.

@@ -56,7 +56,7 @@ fn a_server_answers_queries() {
 fn a_server_loads_uploads() {
     let folder = tempfile::tempdir().unwrap();
     let server = Server::start(folder.path(), "secret", &[]);
-    uploads::check_all(&[server.api.clone()]);
+    uploads::check_all(std::slice::from_ref(&server.api));
 }
 
 #[test]
@@ -142,7 +142,12 @@ fn keys_survive_a_kill_a_restore_and_the_recycle_bin() {
     drop(server);
     let place = folder.path().join("backups");
     crate::serve::sql(&data, &format!("BACKUP DATABASE TO '{}'", place.display()));
-    crate::serve::sql(&restored, &format!("RESTORE DATABASE FROM '{}'", place.display()));
+    // The keys of a dropped table do not stand in the way of a restore.
+    let server = Server::start(&restored, "", &[]);
+    server.api.exec("CREATE TABLE t (a INT)");
+    server.api.keyed("stoa/t", "k", row).loaded(1, false);
+    drop(server);
+    crate::serve::sql(&restored, &format!("DROP TABLE t; RESTORE DATABASE FROM '{}'", place.display()));
     let inspected = crate::nodes::text(&stoa(&["inspect", "--data"]).arg(&restored).output().unwrap());
     assert!(inspected.contains("shop") && !inspected.contains("idempotency"), "{inspected}");
     let server = Server::start(&restored, "", &[]);
@@ -168,7 +173,9 @@ fn keys_expire_and_a_paused_expiry_resumes() {
         let def = (*keys()).clone().with_ttl(Some(ttl)).unwrap();
         store.commit_schema(vec![SchemaChange::Alter { table: keys().table_version(), def }]).unwrap();
     };
-    let expire = || assert!(TtlTimer::new(TtlOptions::default(), "").tick(&*store, &|_| (), &cancel));
+    // Without the state of its clock, a timer would assume a long downtime.
+    let clock = format!("[{},0,0,0]", std::time::UNIX_EPOCH.elapsed().unwrap().as_micros());
+    let expire = || assert!(TtlTimer::new(TtlOptions::default(), &clock).tick(&*store, &|_| (), &cancel));
     assert_eq!(send(), Uploaded::Loaded(1));
     let overdue = Ttl { count: 0, since: 1, ..keys().ttl().unwrap().clone() };
     set(Ttl { paused: Some(Ttl::RESTORED.into()), ..overdue.clone() });

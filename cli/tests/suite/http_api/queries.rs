@@ -53,7 +53,7 @@ fn errors_have_a_status(api: &Api) {
         assert!(refused.head.contains("www-authenticate: basic") && refused.head.contains("connection: close"));
     }
     run(api, "SELECT * FROM nowhere").failed(404, "Error 1146 (42S02): ");
-    run(api, "SELECT FROM WHERE").failed(400, "Error 1064");
+    run(api, "SELEC 1").failed(400, "Error 1064");
     run(api, " ").failed(400, "Error 1065");
     run(api, "BEGIN").failed(400, "rolled back");
     run(api, "INSERT INTO typed (u) VALUES (1); SELECT 1").failed(400, "multiple statements");

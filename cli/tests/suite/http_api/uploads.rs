@@ -77,6 +77,7 @@ fn bad_uploads_load_nothing(api: &Api) {
         // The client is still sending when this error is found.
         post("logs/t", LINES, &[b"{\"a\":\"no\"}\n", &many.repeat(8)[..]].concat()).failed(400, "line 1");
         post("logs/k%20e+y", LINES, b"{\"a\":1}\n{\"a\":2}\n{\"a\":1}\n").failed(400, "Error 1062");
+        post("logs/t", JSON, b"[{\"a\":1},\n{\"a\":2}").failed(400, "not closed");
         let packed = gzip(&many);
         post("logs/t", LINES, &packed[..packed.len() - 4]).failed(400, "request body");
         post("logs/t?format=parquet", CSV, b"PAR1").failed(400, "request body");

@@ -12,7 +12,8 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, RecordBatch, new_null_array};
 use stoa_columnstore::internal::{carried_columns, carries_over};
 use stoa_columnstore::{Computed, RowNames, TableDef};
-use stoa_error::Cause;
+use stoa_error::internal::ErrorDetail;
+use stoa_error::{Cause, FailureKind};
 use stoa_exec::write::internal::{Operator, Piece, Reports};
 use stoa_exec::{CancelToken, KeptRows, Progress, QueryContext};
 use stoa_plan::write::DistributedWrite;
@@ -179,6 +180,25 @@ impl WriteStream {
         if self.load.is_some() { Ok(rows) } else { rows.map(|rows| plan.program.conform(&rows)).transpose() }
     }
 
+    /// The errors of CHECK constraints and generated columns have no position. For an upload, it is found by bisection.
+    fn with_position(&self, plan: &WritePlan, batch: &RecordBatch, error: Error) -> Error {
+        let message = error.to_string();
+        let has_position = ErrorDetail::parse(&message).is_some_and(|detail| detail.place.row.is_some());
+        if has_position || error.kind() != FailureKind::User || self.writes.cx().client.upload.is_none() {
+            return error;
+        }
+        let fails = |first, rows| self.complete(plan, &batch.slice(first, rows)).is_err_and(|own| own.to_string() == message);
+        let (mut first, mut rows) = (0, batch.num_rows());
+        while rows > 1 {
+            let half = rows / 2;
+            (first, rows) = if fails(first, half) { (first, half) } else { (first + half, rows - half) };
+        }
+        if !fails(first, rows) {
+            return error;
+        }
+        Error::Known(error.cause(), format!("{} {}: {message}", self.names.unit, self.names.first.saturating_add(first as u64)))
+    }
+
     fn take(&mut self, batch: &RecordBatch) -> Result<()> {
         self.ctx.cancel.check()?;
         let (given, wanted) = (batch.num_columns(), self.def.columns.len());
@@ -187,7 +207,7 @@ impl WriteStream {
             return Err(Error::Known(Cause::ValueCount, what));
         }
         let plan = self.plan_for(batch)?;
-        if let Some(rows) = self.complete(&plan, batch)? {
+        if let Some(rows) = self.complete(&plan, batch).map_err(|error| self.with_position(&plan, batch, error))? {
             self.origins.push(&self.file, rows.names, rows.rows());
             if let Some(load) = &mut self.load {
                 let rows = table_batch(&self.def, rows.columns)?;
