@@ -117,7 +117,7 @@ fn retries_load_nothing(all: &[Api]) {
     }
     take(api, 4);
     api.keyed("logs/k%20e+y?on_duplicate=ignore", "ignored", &lines(2)).loaded(1, false);
-    api.ingest("logs/k%20e+y?on_duplicate=replace", &[CSV], b"a,s\n3,new\n").loaded(1, false);
+    api.ingest("logs/k%20e+y?on_duplicate=replace", &[CSV], b"a,s\n3,new\n").loaded(2, false);
     assert_eq!(api.rows("SELECT a, s FROM logs.`k e+y` WHERE a < 4 ORDER BY a"), json!([[0, "text"], [1, null], [3, "new"]]));
 }
 
