@@ -98,7 +98,7 @@ pub(super) fn run_then(args: &ServeArgs, further: &FurtherArgs, ready: &dyn Fn(&
     let guarded = !password.is_empty();
     let listener = serve_mysql(&io, &args.mysql_listen, &security, limits.clone(), guarded, server)?;
     let (_console_io, console, console_line) =
-        console::serve(args.http.as_deref(), &security, &limits, guarded, backend.clone())?;
+        console::serve(args.http.as_deref(), &security, &limits, guarded, backend.clone(), engine.directory())?;
     let flight = flight::serve(args.flight.as_deref(), &security, &limits, guarded, backend)?;
     let ports = flight.iter().map(flight::Flight::client_limit).chain([listener.client_limit()]);
     settings::limit_clients(global, args.connections, ports.collect());

@@ -68,6 +68,11 @@ pub fn check_modifiable(def: &TableDef) -> Result<()> {
     Operation::Modify.check(def)
 }
 
+/// Whether a name is that of a table in which the engine keeps the state of loads. No statement can use it.
+pub(crate) fn is_load_state(name: &str) -> bool {
+    matches!(TableName::decode(name).local(), LocalName::Pipeline(_) | LocalName::IngestKeys)
+}
+
 /// Whether SHOW TABLES and `information_schema` list a stored table or view for the session.
 pub(crate) fn is_listed(store: &dyn Store, name: &str) -> bool {
     let is_relation = store.table(name).is_none_or(|def| match def.kind() {

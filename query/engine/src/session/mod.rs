@@ -22,6 +22,7 @@ mod set_global;
 mod show;
 mod statements;
 mod stored_programs;
+mod upload;
 mod with_changes;
 
 use std::collections::{BTreeMap, BTreeSet};

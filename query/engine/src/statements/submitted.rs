@@ -43,6 +43,9 @@ impl Queries {
         if def.kind() == TableKind::GlobalKey && !row_policies::bypasses(self.store()) {
             return Err(Error::Denied("permission denied: reading a key table requires the CLUSTER privilege".into()));
         }
+        if def.kind() == stoa_columnstore::TableKind::IngestKeys {
+            return Err(stoa_columnstore::Error::NoSuchTable(scan.table.clone()).into());
+        }
         scan.reference = def.reference;
         scan.shard_key = def.encoded_shard_key();
         if scan.source() == ScanSource::Latest {

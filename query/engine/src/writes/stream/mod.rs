@@ -12,7 +12,8 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, RecordBatch, new_null_array};
 use stoa_columnstore::internal::{carried_columns, carries_over};
 use stoa_columnstore::{Computed, RowNames, TableDef};
-use stoa_error::Cause;
+use stoa_error::internal::ErrorDetail;
+use stoa_error::{Cause, FailureKind};
 use stoa_exec::write::internal::{Operator, Piece, Reports};
 use stoa_exec::{CancelToken, KeptRows, Progress, QueryContext};
 use stoa_plan::write::DistributedWrite;
@@ -105,14 +106,8 @@ impl WriteStream {
     /// Writes the staged rows in a transaction of the caller, who rolls it back after an error and may then call this again.
     /// Returns the number of inserted and replaced rows.
     pub fn apply(&mut self, transaction: &mut dyn Transaction) -> Result<u64> {
-        self.admission.note_activity(true);
-        // A table without an identity has not been altered, so another revision means another table.
-        let is_later = |seen: &Arc<TableDef>| seen.identity() != 0 && carries_over(seen, &self.def);
-        if let Some(later) = transaction.table(&self.def.name).filter(is_later) {
-            self.carry_over(later)?;
-        }
+        self.follow_definition(transaction)?;
         let WriteStream { writes, def, ctx, staged, origins, on_duplicate, .. } = self;
-        check_same(transaction, def)?;
         let Some(operator) = staged else { return Ok(0) };
         let host = SessionHost { writes, def, values: &[], ctx };
         // The table may have got its policies while the rows arrived.
@@ -122,6 +117,37 @@ impl WriteStream {
         let policies = plan.as_ref().and_then(|plan| RowChecker::of(plan, &host));
         let counts = operator.apply(&mut Located(Target { transaction, def, policies }, origins), &host, &mut |_, _| Ok(()))?;
         Ok(counts.inserted + counts.updated)
+    }
+
+    /// As [`WriteStream::apply`], in a transaction that does nothing else with the table, so that many rows can go straight to segments.
+    /// That path cannot name the line of a duplicate key, and checks no row policy.
+    pub fn apply_in_bulk(&mut self, transaction: &mut dyn Transaction) -> Result<u64> {
+        self.follow_definition(transaction)?;
+        let needs_checks = !self.def.unique_keys.is_empty() || restricts(self.writes.store(), &self.def);
+        let is_bulk = !needs_checks && self.origins.rows() >= self.writes.store().insert_rows() as u64;
+        let Some(operator) = self.staged.as_ref().filter(|_| is_bulk) else { return self.apply(transaction) };
+        let (sender, batches) = std::sync::mpsc::sync_channel(1);
+        let send = move || {
+            let sent = operator.each_batch(|rows| sender.send(Ok(Some(rows))).map_err(|_| stoa_exec::Error::Cancelled));
+            drop(sender.send(sent.map(|()| None)));
+        };
+        std::thread::scope(|scope| {
+            let spawned = std::thread::Builder::new().name("stoa-load".to_owned()).spawn_scoped(scope, send);
+            spawned.map_err(|error| Error::retryable(format!("cannot start a thread: {error}")))?;
+            let next = move || batches.recv().unwrap_or(Err(stoa_exec::Error::Cancelled)).map_err(Error::from).transpose();
+            transaction.bulk_insert(&self.def, &mut std::iter::from_fn(next), &self.ctx)
+        })
+    }
+
+    /// Checks that the transaction sees the table that the rows are for, or a later version to which they carry over.
+    fn follow_definition(&mut self, transaction: &dyn Transaction) -> Result<()> {
+        self.admission.note_activity(true);
+        // A table without an identity has not been altered, so another revision means another table.
+        let is_later = |seen: &Arc<TableDef>| seen.identity() != 0 && carries_over(seen, &self.def);
+        if let Some(later) = transaction.table(&self.def.name).filter(is_later) {
+            self.carry_over(later)?;
+        }
+        check_same(transaction, &self.def)
     }
 
     /// Converts the staged rows for a table that was altered while they arrived.
@@ -168,6 +194,25 @@ impl WriteStream {
         if self.load.is_some() { Ok(rows) } else { rows.map(|rows| plan.program.conform(&rows)).transpose() }
     }
 
+    /// The errors of CHECK constraints and generated columns have no position. For an upload, it is found by bisection.
+    fn with_position(&self, plan: &WritePlan, batch: &RecordBatch, error: Error) -> Error {
+        let message = error.to_string();
+        let has_position = ErrorDetail::parse(&message).is_some_and(|detail| detail.place.row.is_some());
+        if has_position || error.kind() != FailureKind::User || self.writes.cx().client.upload.is_none() {
+            return error;
+        }
+        let fails = |first, rows| self.complete(plan, &batch.slice(first, rows)).is_err_and(|own| own.to_string() == message);
+        let (mut first, mut rows) = (0, batch.num_rows());
+        while rows > 1 {
+            let half = rows / 2;
+            (first, rows) = if fails(first, half) { (first, half) } else { (first + half, rows - half) };
+        }
+        if !fails(first, rows) {
+            return error;
+        }
+        Error::Known(error.cause(), format!("{} {}: {message}", self.names.unit, self.names.first.saturating_add(first as u64)))
+    }
+
     fn take(&mut self, batch: &RecordBatch) -> Result<()> {
         self.ctx.cancel.check()?;
         let (given, wanted) = (batch.num_columns(), self.def.columns.len());
@@ -176,7 +221,7 @@ impl WriteStream {
             return Err(Error::Known(Cause::ValueCount, what));
         }
         let plan = self.plan_for(batch)?;
-        if let Some(rows) = self.complete(&plan, batch)? {
+        if let Some(rows) = self.complete(&plan, batch).map_err(|error| self.with_position(&plan, batch, error))? {
             self.origins.push(&self.file, rows.names, rows.rows());
             if let Some(load) = &mut self.load {
                 let rows = table_batch(&self.def, rows.columns)?;
