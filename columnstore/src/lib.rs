@@ -48,6 +48,7 @@ mod version;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::cache::{CacheStatistics, ColumnCache, Hold, QueryMemory};
+    pub use crate::database::backup::BackupManifest;
     pub use crate::database::copy::resync::Resync;
     pub use crate::database::deadlock::{Deadlock, Resolution, deadlock_error};
     pub use crate::database::pending_commit::PendingCommit;

@@ -5,7 +5,7 @@
 //! ones (incremental backup).
 
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -188,6 +188,54 @@ impl BackupSegment {
     }
 }
 
+/// The tables and views of one manifest of a backup.
+pub struct BackupManifest(Catalog);
+
+impl BackupManifest {
+    /// Decodes a manifest. The files of its tables are downloaded to the folder `scratch`.
+    ///
+    /// # Errors
+    /// [`Error::Corrupt`] if it is damaged.
+    pub fn read(manifest: &[u8], scratch: &Path) -> Result<BackupManifest> {
+        decode(manifest, &Arc::new(Files::new(Arc::new(LocalDisk), scratch.to_path_buf()))).map(BackupManifest)
+    }
+
+    /// Encodes a manifest that has only one entry among the views.
+    ///
+    /// # Errors
+    /// If it is too large.
+    pub fn of_entry(name: &str, text: String) -> Result<Vec<u8>> {
+        let mut catalog = Catalog::new(Arc::new(Files::new(Arc::new(LocalDisk), PathBuf::new())));
+        Arc::make_mut(&mut catalog.views).insert(name.to_lowercase(), (name.to_owned(), text));
+        catalog.encode(0)
+    }
+
+    /// The definitions of its tables.
+    #[must_use]
+    pub fn tables(&self) -> Vec<Arc<TableDef>> {
+        self.0.tables.values().map(|table| Arc::clone(&table.def)).collect()
+    }
+
+    /// The names and texts of its views.
+    #[must_use]
+    pub fn views(&self) -> Vec<(String, String)> {
+        self.0.views.values().cloned().collect()
+    }
+
+    /// Removes a table, so that its reader alone holds the segments, and deletes each downloaded file after reading it.
+    ///
+    /// # Errors
+    /// If its rows in memory cannot be read.
+    pub fn take(&mut self, name: &str) -> Result<Option<BackupTable>> {
+        let Some(table) = self.0.table(name).cloned() else { return Ok(None) };
+        self.0.tables.remove(table.id);
+        let segments = table.partitions.iter().flat_map(|part| &part.segments).rev().cloned().collect();
+        let in_memory = table.partitions.iter().filter(|part| part.memory.rows() > 0);
+        let memory = in_memory.map(|part| Ok(part.memory.live(u64::MAX)?.0)).collect::<Result<_>>()?;
+        Ok(Some(BackupTable { def: Arc::clone(&table.def), segments, row: 0, fetched: BTreeSet::new(), memory }))
+    }
+}
+
 /// Rows of a segment that [`BackupTable`] decodes at once.
 const BATCH_ROWS: usize = 1 << 14;
 
@@ -209,12 +257,7 @@ impl BackupTable {
     /// # Errors
     /// [`Error::Corrupt`] if the manifest is damaged.
     pub fn open(manifest: &[u8], name: &str, scratch: &Path) -> Result<Option<BackupTable>> {
-        let catalog = decode(manifest, &Arc::new(Files::new(Arc::new(LocalDisk), scratch.to_path_buf())))?;
-        let Some(table) = catalog.table(name) else { return Ok(None) };
-        let segments = table.partitions.iter().flat_map(|part| &part.segments).rev().cloned().collect();
-        let in_memory = table.partitions.iter().filter(|part| part.memory.rows() > 0);
-        let memory = in_memory.map(|part| Ok(part.memory.live(u64::MAX)?.0)).collect::<Result<_>>()?;
-        Ok(Some(BackupTable { def: Arc::clone(&table.def), segments, row: 0, fetched: BTreeSet::new(), memory }))
+        BackupManifest::read(manifest, scratch)?.take(name)
     }
 
     /// Its definition.
@@ -252,11 +295,13 @@ fn decode(manifest: &[u8], files: &Arc<Files>) -> Result<Catalog> {
     decoded.map(|(catalog, _)| catalog).map_err(|what| corrupt(Path::new("manifest"), &what))
 }
 
-/// The state without the recycle bin and the accounts.
+/// The state without the recycle bin, the accounts and the databases that are being restored.
 fn backed_up(catalog: &Catalog) -> Catalog {
     let mut catalog = catalog.clone();
-    catalog.tables.retain(|table| !table.def.is_dropped());
-    let is_kept = |name: TableName<'_>| !name.is_dropped() && name.local() != LocalName::Accounts;
+    let is_staged = |database: &str| matches!(LocalName::decode(database), LocalName::Temporary { .. });
+    let is_kept =
+        |name: TableName<'_>| !name.is_dropped() && name.local() != LocalName::Accounts && !name.database.is_some_and(is_staged);
+    catalog.tables.retain(|table| is_kept(TableName::decode(table.name())));
     Arc::make_mut(&mut catalog.views).retain(|name, _| is_kept(TableName::decode(name)));
     catalog
 }

@@ -11,7 +11,7 @@
 //! transactions. The layer check covers paths, not method calls: commits and replicas call upward to wake the maintenance thread.
 
 mod background;
-mod backup;
+pub(crate) mod backup;
 mod commit;
 mod commit_pause;
 mod commit_queue;

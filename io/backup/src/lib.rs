@@ -6,6 +6,7 @@
 //! PLACE/removing/<time>                    backups are being removed
 //! PLACE/backups/<time>-<lsn>/begun         the name of the database; by it the leaves of a cluster know the place for the same
 //! PLACE/backups/<time>-<lsn>/<ordinal>     of a cluster: the manifest of a partition; `reference`: that of the REFERENCE tables
+//! PLACE/backups/<time>-<lsn>/accounts      optional: a manifest whose only entry has the accounts
 //! PLACE/backups/<time>-<lsn>/cluster       of a cluster: its definitions
 //! PLACE/backups/<time>-<lsn>/manifest      of a data directory
 //! ```
@@ -44,6 +45,7 @@ pub use remove::Removed;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::remote::document::post_form;
+    pub use crate::table::OpenManifest;
 }
 
 /// The file that makes a backup of a data directory whole.
