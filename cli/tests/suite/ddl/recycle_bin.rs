@@ -143,6 +143,21 @@ fn one_table_is_restored_completely_or_not_at_all() {
 }
 
 #[test]
+fn the_limit_on_tables_applies_per_database() {
+    let folder = tempfile::tempdir().unwrap();
+    let session = super::open(folder.path());
+    ok(&session, "CREATE TABLE ledger AS SELECT 1 AS a; DROP TABLE ledger; CREATE DATABASE scratch");
+    let names = Vec::from_iter((0..505).map(|number| format!("scratch.t{number}")));
+    for name in &names {
+        ok(&session, &format!("CREATE TABLE {name} (a INT)"));
+    }
+    ok(&session, &format!("DROP TABLE {}", names.join(", ")));
+    wait_until("the surplus is purged", || ok(&session, "SHOW DROPPED").len() <= 501);
+    assert_eq!(ok(&session, "SHOW DROPPED").len(), 501);
+    assert_eq!(ok(&session, "UNDROP TABLE ledger; SELECT * FROM ledger"), ["1"]);
+}
+
+#[test]
 fn dropped_objects_survive_moves_and_failover() {
     let cluster = Cluster::with(1, 4);
     let fill = format!("{FILLED}; CREATE REFERENCE TABLE r AS SELECT 7 AS a");

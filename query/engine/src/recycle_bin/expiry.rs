@@ -54,7 +54,7 @@ impl Expiry {
         }
         purge_automatically(bin, &expired.iter().collect::<Vec<_>>(), EXPIRED);
         limits::limit_count(bin, &kept);
-        if self.freed_space.is_none_or(|time| time.elapsed() > SETTLING) && limits::limit_space(bin, 0) {
+        if self.freed_space.is_none_or(|time| time.elapsed() > SETTLING) && limits::limit_space(bin) {
             self.freed_space = Some(Instant::now());
         }
     }

@@ -14,6 +14,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use stoa_columnstore::{SchemaChange, TableDef};
 use stoa_plan::names::{DroppedName, TableName, shown};
 
+use self::limits::Share;
 use crate::{Result, Store, is_sequence};
 
 pub use expiry::Expiry;
@@ -129,10 +130,14 @@ pub(crate) fn original_key(key: &str) -> String {
     name.sibling(DroppedName::decode(name.table).map_or(name.table, |dropped| dropped.name))
 }
 
-/// The keys that objects get if they are dropped now; `None` if the recycle bin is disabled or has no room for their `bytes`.
+/// The keys that tables get if they are dropped now; `None` if the recycle bin is disabled or has no room for their `bytes`.
 pub(crate) fn dropped_keys(bin: &dyn RecycleBin, keys: &[&str], bytes: impl Fn(&str) -> u64) -> Option<Vec<String>> {
+    admitted_keys(bin, keys, Share::of_table(keys.first()?, bin.database_name()), bytes)
+}
+
+fn admitted_keys(bin: &dyn RecycleBin, keys: &[&str], share: Share, bytes: impl Fn(&str) -> u64) -> Option<Vec<String>> {
     let retention = Some(bin.retention().as_secs()).filter(|seconds| *seconds > 0 && !keys.is_empty())?;
-    if !limits::admit(bin, || keys.iter().map(|key| bytes(key)).sum()) {
+    if !limits::admit(bin, share, || keys.iter().map(|key| bytes(key)).sum()) {
         tracing::warn!(object = &*shown(&keys.join(", ")), "disk space is low: dropping without the recycle bin");
         return None;
     }
@@ -155,7 +160,9 @@ pub fn drop_database(bin: &dyn RecycleBin, name: &str) -> Result<String> {
     if TableName::decode(name).is_dropped() {
         return Err(crate::databases::missing(name));
     }
-    match dropped_keys(bin, &[&name.to_lowercase()], |key| bin.database_bytes(key)).as_deref() {
+    match admitted_keys(bin, &[&name.to_lowercase()], Share::Database(name.to_lowercase()), |key| bin.database_bytes(key))
+        .as_deref()
+    {
         Some([key]) => bin.rename_database(name, key)?,
         _ => bin.purge_database(name)?,
     }
