@@ -14,6 +14,7 @@ use stoa_plan::names::internal::TemporaryOwner;
 use crate::access::CLUSTER;
 use crate::admin::TableClass;
 use crate::admin::leader::knows_leader;
+use crate::admin::restore::purge_abandoned_restores;
 use crate::cluster::{Cluster, Shared};
 
 const INTERVAL: Duration = Duration::from_millis(100);
@@ -42,6 +43,7 @@ pub(crate) fn run(shared: &Shared, ended: &AtomicBool) {
             }
             pending.retain(|database| !succeeded(database, repair(store_of(database, shared))));
             send_kept_revisions(shared, &mut delivered);
+            purge_abandoned_restores(&shared.admin);
         }
         if is_due {
             // The answers are remembered, for DDL while a coordinator is down.

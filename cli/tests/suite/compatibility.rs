@@ -212,6 +212,21 @@ fn single_tables_are_restored_from_backups() {
 }
 
 #[test]
+fn databases_are_restored_from_either_kind_of_backup() {
+    let query = "SELECT * FROM typed ORDER BY id; SELECT * FROM orders JOIN sizes USING (size) ORDER BY id";
+    let cluster = crate::nodes::Cluster::start(1);
+    for (release, fixture) in RELEASES.map(|release| (release, Fixture::unpack(release))) {
+        let expected = fixture.output(["--data", "flushed"], "csv", query);
+        let restore = |place: &str| {
+            let place = fixture.folder.path().join(place);
+            format!("RESTORE DATABASE stoa AS of_{release} FROM '{}'; USE of_{release}; {query}", place.display())
+        };
+        assert_eq!(fixture.output(["--data", "moved"], "csv", &restore("cluster-backup")), expected);
+        assert_eq!(cluster.ok(&restore("backup")), expected);
+    }
+}
+
+#[test]
 fn interrupted_ddl_is_repaired() {
     for fixture in RELEASES.map(Fixture::unpack) {
         let sql = "INSERT INTO t (a) VALUES (1); SELECT * EXCLUDE (id) FROM t ORDER BY id;

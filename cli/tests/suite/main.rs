@@ -117,6 +117,7 @@ mod rust_api;
 mod s3;
 mod scheduling;
 mod serve;
+mod server_to_cluster;
 mod sessions;
 mod shared_syncs;
 mod simulation;

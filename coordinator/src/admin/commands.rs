@@ -3,7 +3,7 @@
 use stoa_admin::AdminCommand;
 use stoa_catalog::Job;
 use stoa_engine::internal::{KillScope, Sessions};
-use stoa_engine::{Origin, Outcome, Result, drop_database, manage_backups};
+use stoa_engine::{ClusterStore, Error, Origin, Outcome, Result, drop_database, manage_backups};
 use stoa_exec::CancelToken;
 
 use super::ClusterAdmin;
@@ -39,7 +39,6 @@ impl ClusterAdmin {
     ) -> Result<Outcome> {
         let own = auth.database;
         let store = || Cluster::named(own, auth.user, shared);
-        let restore = |old: &str, new: &str, from: Origin<'_>| self.restore(or(old, own), or(new, or(old, own)), from, cancel);
         let done = match command {
             AdminCommand::CreateDatabase { name, if_not_exists: true, .. }
             | AdminCommand::CreateCollatedDatabase { name, if_not_exists: true, .. }
@@ -73,9 +72,9 @@ impl ClusterAdmin {
             AdminCommand::ExplainSplitPartitions { database } => return self.explain_split(or(database, own)),
             AdminCommand::CancelRebalance { database } => self.cancel_move(one(database))?,
             AdminCommand::Recover { leaves } => self.recover(leaves)?,
-            AdminCommand::Backup { database, to, incremental } => backup(shared, or(database, own), to, !incremental, cancel)?,
-            AdminCommand::Restore { database, new_name, from } => restore(database, new_name, latest(from))?,
-            AdminCommand::Backups(command) => return manage_backups(command, cancel, &restore),
+            AdminCommand::Backup { .. } | AdminCommand::Restore { .. } | AdminCommand::Backups(_) => {
+                return run_backup_command(command, shared, own, None, cancel);
+            }
             AdminCommand::User(command) => return self.manage_users(command, None, auth),
             AdminCommand::ResourcePool(command) => self.manage_pools(command)?,
             AdminCommand::ResourcePools => return stoa_engine::show_resource_pools(&self.catalog().resource_pools),
@@ -99,5 +98,26 @@ impl ClusterAdmin {
             super::freshness::publish(self);
         }
         Ok(Outcome::Done(done))
+    }
+}
+
+/// Runs a command about backups for a session on the database `own`. `accounts` is their owner, for a statement WITH USERS.
+pub(crate) fn run_backup_command(
+    command: &AdminCommand,
+    shared: &Shared,
+    own: &str,
+    accounts: Option<&dyn ClusterStore>,
+    cancel: &CancelToken,
+) -> Result<Outcome> {
+    let restore = |old: &str, new: &str, from: Origin<'_>| {
+        super::restore::restore(shared, (or(old, own), or(new, or(old, own))), from, accounts, cancel)
+    };
+    match command {
+        AdminCommand::Backup { database, to, incremental } => {
+            backup(shared, or(database, own), to, !incremental, accounts, cancel).map(Outcome::Done)
+        }
+        AdminCommand::Restore { database, new_name, from } => restore(database, new_name, latest(from)).map(Outcome::Done),
+        AdminCommand::Backups(command) => manage_backups(command, cancel, &restore),
+        _ => Err(Error::Invalid("this statement is not about backups".into())),
     }
 }

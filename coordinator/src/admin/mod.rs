@@ -3,7 +3,7 @@
 //! What is added is made on the leaves first and in the catalog last; what goes leaves the catalog first: whatever a session can see is
 //! there. What a try that failed left on a leaf is not seen, and gone over by the next try.
 
-mod commands;
+pub(crate) mod commands;
 mod coordinators;
 pub(crate) mod departures;
 mod feature_level;
@@ -20,7 +20,7 @@ pub(crate) mod processes;
 mod recover;
 mod redundancy;
 mod reference;
-mod restore;
+pub(crate) mod restore;
 mod show;
 mod split;
 pub(crate) mod stale_reference;
@@ -233,24 +233,39 @@ impl ClusterAdmin {
     ) -> Result<String> {
         self.raise_feature_level();
         let (stored, _claims) = self.claim_new_database(name)?;
+        self.add_database(&stored, name, partitions, redundancy, asynchronous, collation)
+    }
+
+    /// The same under a storage name that the caller has claimed.
+    fn add_database(
+        &self,
+        stored: &str,
+        name: &str,
+        partitions: u32,
+        redundancy: u8,
+        asynchronous: bool,
+        collation: Option<&str>,
+    ) -> Result<String> {
         let _changing = self.changing.lock();
         let leaves = self.catalog().leaves.values().filter(|leaf| leaf.state == LeafState::Online).count();
         let usual = self.partitions_per_leaf.saturating_mul(leaves.max(1) as u32);
         let partitions = if partitions == 0 { usual } else { partitions };
         let redundancy = if redundancy == 0 { usual_redundancy(&self.catalog()) } else { redundancy };
         let placement = usual_placement(&self.catalog());
-        let mut command = Command::CreateDatabase { name: stored.clone(), partitions, redundancy, placement, asynchronous };
-        let collate = collation
-            .map(|name| Command::SetCollation { database: stored.clone(), collation: stored_collation(&self.catalog(), name) });
+        let mut command = Command::CreateDatabase { name: stored.to_owned(), partitions, redundancy, placement, asynchronous };
+        let collate = collation.map(|name| Command::SetCollation {
+            database: stored.to_owned(),
+            collation: stored_collation(&self.catalog(), name),
+        });
         let is_ignored = collate.as_ref().is_some_and(|collate| collate.level() > self.catalog().feature_level);
-        let rename = (stored != name).then(|| Command::RenameDatabase { from: stored.clone(), to: name.to_owned() });
+        let rename = (stored != name).then(|| Command::RenameDatabase { from: stored.to_owned(), to: name.to_owned() });
         let more: Vec<Command> = collate.filter(|_| !is_ignored).into_iter().chain(rename).collect();
         if !more.is_empty() {
             command = Command::Batch([vec![command], more].concat());
         }
         let mut planned = Catalog::clone(&self.catalog());
         planned.apply(&command).map_err(invalid)?;
-        let placed = view(&planned, planned.database(&stored).map_err(invalid)?);
+        let placed = view(&planned, planned.database(stored).map_err(invalid)?);
         let key = stored.to_lowercase();
         let placement = placed.placement()?;
         for address in &placed.leaves {

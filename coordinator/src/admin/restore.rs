@@ -1,53 +1,150 @@
 //! RESTORE of a database on a cluster.
 //!
-//! Its partitions are made on the leaves, invisible to queries; the catalog has the database once all of them are there.
+//! The partitions of a cluster's backup are made on the leaves, invisible to queries; the catalog has the database once all of them are
+//! there. The rows of a data directory's backup are loaded instead, which needs a database in the catalog. Until it is complete, it is hidden
+//! like a dropped one, and the leader purges it if no statement claims it.
 
 use std::collections::BTreeMap;
 
 use stoa_backup::Place;
 use stoa_catalog::{Catalog, Command, Database, Definition, FeatureLevel, LeafState};
-use stoa_columnstore::{TableDef, TableKind};
-use stoa_engine::{Definitions, Error, Origin, Result, count};
+use stoa_columnstore::TableDef;
+use stoa_engine::internal::{BackupDatabase, is_empty_database, newer_backup_hint, restore_database, with_accounts};
+use stoa_engine::{ClusterStore, DEFAULT_DROP_RETENTION, Definitions, Error, Origin, Result, count};
 use stoa_exec::CancelToken;
+use stoa_plan::names::{DroppedName, LocalName};
 use stoa_rpc::backup::BackupPlace;
 use stoa_rpc::leaf::{Change, REFERENCE};
 use stoa_rpc::{Cause, Failure, FailureKind};
 
-use super::{ClusterAdmin, invalid, usual_placement, view};
-use crate::cluster::{at, in_parallel};
+use super::{ClusterAdmin, freshness, invalid, usual_placement, view};
+use crate::access::CLUSTER;
+use crate::cluster::{Cluster, Shared, at, in_parallel};
+
+/// Whether rows of a backup are being loaded into a database, or were when the leader failed.
+pub(crate) fn is_being_restored(database: &Database) -> bool {
+    database.dropped().is_some_and(|dropped| matches!(LocalName::decode(dropped.name), LocalName::Temporary { .. }))
+}
+
+/// The SQL name of such a database. A leader of an older release lets it expire.
+fn hidden_name(name: &str) -> String {
+    let name = LocalName::Temporary { name: &name.to_lowercase(), tag: "0" }.encode();
+    DroppedName { name: &name, id: stoa_backup::now().max(1) * 1000, retention: DEFAULT_DROP_RETENTION.as_secs() }.encode()
+}
+
+/// Makes a database `name` of a backup of `database`.
+pub(crate) fn restore(
+    shared: &Shared,
+    (database, name): (&str, &str),
+    from: Origin<'_>,
+    accounts: Option<&dyn ClusterStore>,
+    cancel: &CancelToken,
+) -> Result<String> {
+    let (admin, cancelled) = (&*shared.admin, || cancel.check().is_err());
+    let place = Place::open(from.place, false, &cancelled)?;
+    let source = BackupDatabase::find(&place, from, database, true)?;
+    let (exists, target) = (admin.catalog().resolve(name).is_ok(), Cluster::named(name, CLUSTER, shared));
+    if exists && (source.is_of_cluster() || !is_empty_database(&target)) {
+        let way_out = format!("DROP DATABASE {name}, or RESTORE DATABASE {database} AS another name");
+        return Err(Error::Known(Cause::DatabaseExists, format!("database '{name}' already exists: {way_out}")));
+    }
+    let hints = if source.is_of_cluster() { newer_backup_hint(&place, from, &source.backup)? } else { source.remainder() };
+    // A new cluster is at level 0 until it gets its first database.
+    admin.raise_feature_level();
+    if !source.is_of_cluster() {
+        admin.catalog().require(FeatureLevel::V1, "restoring the backup of a data directory").map_err(invalid)?;
+    }
+    with_accounts(accounts, (&place, from, &source.backup), || {
+        let (partitions, redundancy) = match (source.is_of_cluster(), exists) {
+            (true, _) => admin.restore_files(&source, name, from, cancel),
+            (false, true) => load(admin, &target, &source, name, cancel),
+            (false, false) => load_new_database(shared, &source, name, cancel),
+        }?;
+        freshness::publish(admin);
+        Ok(format!("{}: {}, redundancy {redundancy}{hints}", source.summary(name), count(partitions, "partition")))
+    })
+}
+
+/// Loads a backup into an empty database, whose SQL name is `name`. Returns its partitions and its redundancy.
+fn load(
+    admin: &ClusterAdmin,
+    store: &Cluster,
+    source: &BackupDatabase<'_>,
+    name: &str,
+    cancel: &CancelToken,
+) -> Result<(usize, u8)> {
+    check_features(&admin.catalog(), &source.definitions)?;
+    restore_database(store, source, cancel)?;
+    let catalog = admin.catalog();
+    let database = catalog.resolve_any(name).map_err(invalid)?;
+    if let Some(collation) = source.definitions.collation.clone() {
+        admin.change(&Command::SetCollation { database: database.name.clone(), collation })?;
+    }
+    Ok((database.partitions.len(), database.redundancy))
+}
+
+fn load_new_database(shared: &Shared, source: &BackupDatabase<'_>, name: &str, cancel: &CancelToken) -> Result<(usize, u8)> {
+    let admin = &*shared.admin;
+    let ((stored, _claims), hidden) = (admin.claim_new_database(name)?, hidden_name(name));
+    let run = || {
+        admin.add_database(&stored, &hidden, 0, 0, false, None)?;
+        let layout = load(admin, &Cluster::internal(&stored, shared), source, &hidden, cancel)?;
+        // Excludes a purge, which identifies the database by its storage name.
+        let _steady = admin.steady();
+        admin.change(&Command::RenameDatabase { from: hidden.clone(), to: name.to_owned() }).map(|()| layout)
+    };
+    // If the purge fails too, recovery repeats it.
+    run().inspect_err(|_| drop(admin.purge_database(&hidden)))
+}
+
+/// Purges the databases whose restore a crash or an election has interrupted. Only the leader calls it.
+pub(crate) fn purge_abandoned_restores(admin: &ClusterAdmin) {
+    for database in admin.catalog().databases.values() {
+        if is_being_restored(database)
+            && !admin.is_claimed(&database.name)
+            && let Err(error) = admin.purge_database(database.sql_name())
+        {
+            tracing::debug!(database = database.name, %error, "could not purge an interrupted restore");
+        }
+    }
+}
+
+/// What a restore that failed has left goes; what stays is gone over when a database of that name is made.
+fn give_up_on_leaves(admin: &ClusterAdmin, name: &str) {
+    if admin.catalog().database(name).is_ok() {
+        return;
+    }
+    for leaf in admin.catalog().leaves.values().filter(|leaf| leaf.state == LeafState::Online) {
+        let _ = admin.leaves.leaf(&leaf.address).and_then(|l| l.change(Change::DropDatabase(name.to_lowercase())));
+    }
+}
 
 impl ClusterAdmin {
-    /// Makes a database `name` of a backup of `database`.
-    pub(crate) fn restore(&self, database: &str, name: &str, from: Origin<'_>, cancel: &CancelToken) -> Result<String> {
-        let cancelled = || cancel.check().is_err();
-        let place = Place::open(from.place, false, &cancelled)?;
-        let (backup, definitions) = Definitions::find(&place, from, database)?;
-        if self.catalog().resolve(name).is_ok() {
-            let way_out = format!("DROP DATABASE {name}, or RESTORE DATABASE {database} AS another name");
-            return Err(Error::Known(Cause::DatabaseExists, format!("database '{name}' already exists: {way_out}")));
-        }
-        // A new cluster is at level 0 until it gets its first database.
-        self.raise_feature_level();
+    /// Gives the leaves the files of a cluster's backup. Returns the partitions and the redundancy of the database.
+    fn restore_files(
+        &self,
+        source: &BackupDatabase<'_>,
+        name: &str,
+        from: Origin<'_>,
+        cancel: &CancelToken,
+    ) -> Result<(usize, u8)> {
         let (stored, _claims) = self.claim_new_database(name)?;
-        let planned =
-            Database { alias: (stored != name).then(|| name.to_owned()), ..planned(&self.catalog(), &stored, &definitions)? };
-        let from = BackupPlace { place: from.place.to_owned(), name: backup.clone() };
+        let planned = Database {
+            alias: (stored != name).then(|| name.to_owned()),
+            ..planned(&self.catalog(), &stored, &source.definitions)?
+        };
+        let from = BackupPlace { place: from.place.to_owned(), name: source.backup.clone() };
         let made = self.make_from(&planned, &from, cancel).and_then(|addresses| self.show_restored(&planned, &from, addresses));
         let addresses = match made {
             Ok(addresses) => addresses,
             Err(error) => {
-                self.give_up_on_leaves(&stored);
+                give_up_on_leaves(self, &stored);
                 return Err(error);
             }
         };
         self.order(&addresses)?;
         self.wait_for_replicas(&stored.to_lowercase());
-        let kinds = planned.tables.values().map(|definition| definition.table().kind());
-        let tables =
-            kinds.filter(|kind| !matches!(kind, TableKind::Pipeline | TableKind::GlobalKey | TableKind::IngestKeys)).count();
-        let (partitions, redundancy) = (planned.partitions.len(), planned.redundancy);
-        let (tables, partitions) = (count(tables, "table"), count(partitions, "partition"));
-        Ok(format!("backup {backup}: {tables} restored to database {name}: {partitions}, redundancy {redundancy}"))
+        Ok((planned.partitions.len(), planned.redundancy))
     }
 
     /// Makes the partitions of a database on the leaves that are to have them, and the REFERENCE tables on all; which leaves those are.
@@ -94,16 +191,6 @@ impl ClusterAdmin {
         self.membership.change(&Command::AddDatabase(Box::new(planned.clone())))?;
         Ok(addresses)
     }
-
-    /// What a restore that failed has left goes; what stays is gone over when a database of that name is made.
-    fn give_up_on_leaves(&self, name: &str) {
-        if self.catalog().database(name).is_ok() {
-            return;
-        }
-        for leaf in self.catalog().leaves.values().filter(|leaf| leaf.state == LeafState::Online) {
-            let _ = self.leaves.leaf(&leaf.address).and_then(|l| l.change(Change::DropDatabase(name.to_lowercase())));
-        }
-    }
 }
 
 /// The database that a backup becomes on the leaves that there are.
@@ -114,6 +201,16 @@ fn planned(catalog: &Catalog, name: &str, definitions: &Definitions) -> Result<D
     let create = Command::CreateDatabase { name: name.to_owned(), partitions, redundancy, placement, asynchronous };
     planned.apply(&create).map_err(invalid)?;
     let database = planned.database(name).map_err(invalid)?.clone();
+    check_features(catalog, definitions)?;
+    let collation = definitions.collation.clone();
+    let restored = |def: &TableDef| Definition::new(def.clone().restored());
+    let tables = definitions.tables.iter().map(|table| (table.table().name.to_lowercase(), restored(table.table())));
+    let views = definitions.views.iter().map(|(name, sql)| (name.to_lowercase(), (name.clone(), sql.clone())));
+    Ok(Database { tables: tables.collect(), views: views.collect::<BTreeMap<_, _>>(), collation, ..database })
+}
+
+/// Checks that all nodes support what a backup has.
+fn check_features(catalog: &Catalog, definitions: &Definitions) -> Result<()> {
     if definitions.tables.iter().any(|table| table.table().ttl().is_some()) {
         catalog.require(FeatureLevel::V1, "TTL").map_err(invalid)?;
     }
@@ -134,15 +231,11 @@ fn planned(catalog: &Catalog, name: &str, definitions: &Definitions) -> Result<D
     {
         super::require_session_functions(catalog)?;
     }
-    let collation = definitions.collation.clone();
-    if collation.is_some() {
+    if definitions.collation.is_some() {
         catalog.require(FeatureLevel::V1, "a collation").map_err(invalid)?;
     }
     if definitions.needs_version_5() {
         catalog.require(FeatureLevel::V2, "a global key, a unique key on JSON or a collation of version 2").map_err(invalid)?;
     }
-    let restored = |def: &TableDef| Definition::new(def.clone().restored());
-    let tables = definitions.tables.iter().map(|table| (table.table().name.to_lowercase(), restored(table.table())));
-    let views = definitions.views.iter().map(|(name, sql)| (name.to_lowercase(), (name.clone(), sql.clone())));
-    Ok(Database { tables: tables.collect(), views: views.collect::<BTreeMap<_, _>>(), collation, ..database })
+    Ok(())
 }

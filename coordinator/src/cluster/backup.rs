@@ -10,6 +10,7 @@ use std::sync::Arc;
 use stoa_backup::{CLUSTER, Copied, Place, new_name};
 use stoa_catalog::{Catalog, Database};
 use stoa_columnstore::encode_definition;
+use stoa_engine::internal::save_accounts;
 use stoa_engine::{ClusterStore, Definitions, Error, Result, summary};
 use stoa_exec::CancelToken;
 use stoa_rpc::backup::{BackupPlace, BackupSetup, FrozenPartition, LeafBackup};
@@ -34,7 +35,15 @@ struct OneLeaf {
 }
 
 /// Copies a database to a place; what was done, for people.
-pub(crate) fn backup(shared: &Shared, name: &str, to: &str, full: bool, cancel: &CancelToken) -> Result<String> {
+pub(crate) fn backup(
+    shared: &Shared,
+    name: &str,
+    to: &str,
+    full: bool,
+    accounts: Option<&dyn ClusterStore>,
+    cancel: &CancelToken,
+) -> Result<String> {
+    let accounts = accounts.map(ClusterStore::export_accounts).transpose()?;
     let name = &shared.admin.resolve(name)?.name.clone();
     // A leaf that was away when a table was altered may not have the new definition.
     Cluster::internal(name, shared).send_definitions();
@@ -44,6 +53,7 @@ pub(crate) fn backup(shared: &Shared, name: &str, to: &str, full: bool, cancel: 
     let lsns = frozen.leaves.iter().flat_map(|leaf| &leaf.partitions).map(|partition| partition.lsn);
     let backup = new_name(lsns.max().unwrap_or(0));
     place.begin(&backup, &frozen.definitions.database)?;
+    accounts.map_or(Ok(()), |document| save_accounts(&place, &backup, &document))?;
     let target = BackupPlace { place: to.to_owned(), name: backup.clone() };
     let copies = in_parallel(&frozen.leaves, |leaf| {
         let mut sum = Copied::default();

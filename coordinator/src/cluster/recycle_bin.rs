@@ -11,6 +11,7 @@ use stoa_rpc::internal::DdlStep;
 use stoa_rpc::leaf::REFERENCE;
 
 use super::Cluster;
+use crate::admin::restore::is_being_restored;
 use crate::admin::{TableClass, invalid};
 
 impl RecycleBin for Cluster {
@@ -24,7 +25,7 @@ impl RecycleBin for Cluster {
 
     fn entries(&self) -> Vec<Dropped> {
         let mut entries = vec![];
-        for database in self.shared.admin.catalog().databases.values() {
+        for database in self.shared.admin.catalog().databases.values().filter(|database| !is_being_restored(database)) {
             if database.dropped().is_some() {
                 entries.push(Dropped::Database(database.sql_name().to_owned()));
             } else {

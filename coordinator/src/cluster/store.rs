@@ -429,6 +429,10 @@ impl Store for Cluster {
         self.shared.admin.administer(command, &self.shared, &self.auth(), cancel)
     }
 
+    fn administer_with_users(&self, command: &AdminCommand, cancel: &CancelToken) -> Result<Outcome> {
+        crate::admin::commands::run_backup_command(command, &self.shared, &self.database, Some(self), cancel)
+    }
+
     fn worker_threads(&self) -> usize {
         self.shared.scheduler.workers().threads()
     }

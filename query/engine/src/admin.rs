@@ -1,9 +1,6 @@
 //! Administrative commands on a data directory: it has backups; nodes and users are those of a cluster.
 
-use std::sync::Arc;
-
 use stoa_admin::AdminCommand;
-use stoa_columnstore::Database;
 use stoa_exec::CancelToken;
 
 use crate::sessions::Sessions;
@@ -18,7 +15,7 @@ pub(crate) fn administer(store: &Embedded, command: &AdminCommand, cancel: &Canc
     let database = store.database();
     match command {
         AdminCommand::Backup { .. } | AdminCommand::Restore { .. } | AdminCommand::Backups(_) => {
-            backups(database, command, cancel)
+            backups(store, command, None, cancel)
         }
         AdminCommand::CreateDatabase { name, if_not_exists, .. } => {
             Ok(Outcome::Done(databases::create(database, name, *if_not_exists, None)?))
@@ -45,31 +42,9 @@ pub(crate) fn administer(store: &Embedded, command: &AdminCommand, cancel: &Canc
 }
 
 #[cfg(feature = "backup")]
-fn backups(database: &Arc<Database>, command: &AdminCommand, cancel: &CancelToken) -> Result<Outcome> {
-    use crate::{Origin, backup, backups};
-
-    let unnamed = |name: &str| {
-        let what = || Error::Invalid(format!("a data directory is backed up and restored as a whole: omit '{name}'"));
-        if name.is_empty() { Ok(()) } else { Err(what()) }
-    };
-    let restore = |name: &str, _: &str, from: Origin<'_>| {
-        unnamed(name)?;
-        backup::restore(database, from, cancel)
-    };
-    match command {
-        AdminCommand::Backup { database: name, to, incremental } => {
-            unnamed(name)?;
-            Ok(Outcome::Done(backup::backup(database, to, !incremental, cancel)?))
-        }
-        AdminCommand::Restore { database, new_name, from } => {
-            Ok(Outcome::Done(restore(database, new_name, Origin { place: from, backup: None })?))
-        }
-        AdminCommand::Backups(command) => backups::manage_backups(command, cancel, &restore),
-        _ => Err(Error::Invalid(NO_CLUSTER.into())),
-    }
-}
+pub(crate) use crate::embedded::backups::administer as backups;
 
 #[cfg(not(feature = "backup"))]
-fn backups(_: &Arc<Database>, _: &AdminCommand, _: &CancelToken) -> Result<Outcome> {
+pub(crate) fn backups(_: &Embedded, _: &AdminCommand, _: Option<&dyn crate::ClusterStore>, _: &CancelToken) -> Result<Outcome> {
     Err(Error::Invalid("this build has no backup support".into()))
 }

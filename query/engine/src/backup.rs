@@ -1,4 +1,7 @@
-//! BACKUP and RESTORE of a data directory, and the description in a backup of a cluster.
+//! BACKUP of a data directory, the choice of a backup, and the description in a backup of a cluster.
+
+pub(crate) mod accounts;
+pub(crate) mod source;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,7 +13,7 @@ use stoa_columnstore::Database;
 use stoa_columnstore::internal::{GlobalKey, global_keys};
 use stoa_exec::CancelToken;
 
-use crate::{Error, Result, count};
+use crate::{ClusterStore, Error, Result, count};
 
 /// A backup to restore from.
 #[derive(Clone, Copy)]
@@ -22,12 +25,20 @@ pub struct Origin<'a> {
 }
 
 /// Copies the state of a database; segments that are there already are not copied again, unless `full`.
-pub fn backup(database: &Arc<Database>, to: &str, full: bool, cancel: &CancelToken) -> Result<String> {
+pub fn backup(
+    database: &Arc<Database>,
+    to: &str,
+    full: bool,
+    accounts: Option<&dyn ClusterStore>,
+    cancel: &CancelToken,
+) -> Result<String> {
+    let accounts = accounts.map(ClusterStore::export_accounts).transpose()?;
     let cancelled = || cancel.check().is_err();
     let place = Place::open(to, true, &cancelled)?;
     let source = database.backup_source()?;
     let name = new_name(source.lsn());
     place.begin(&name, "")?;
+    accounts.map_or(Ok(()), |document| accounts::save_accounts(&place, &name, &document))?;
     let copied = place.copy(&source, (&name, MANIFEST), full)?;
     Ok(summary(&name, copied))
 }
@@ -60,19 +71,31 @@ impl Origin<'_> {
         all.retain(Backup::is_whole);
         Ok(all)
     }
+
+    /// The error for a place that has only backups of other databases, if any.
+    pub(crate) fn lacks(&self, database: &str, others: BTreeSet<String>) -> Error {
+        self.failed(&match Vec::from_iter(others).join(", ") {
+            none if none.is_empty() => "no backup found".to_owned(),
+            others => format!("no backup of '{database}' found, only of {others}"),
+        })
+    }
+
+    /// The end of the message of a restore that passed over a newer backup of the other kind. `all` has the newest first.
+    pub(crate) fn newer_hint(&self, all: &[Backup], chosen: &str) -> String {
+        let is_of_cluster = all.iter().any(|backup| backup.name == chosen && backup.has(CLUSTER));
+        let newer = all.iter().take_while(|backup| backup.name != chosen).find(|backup| backup.has(CLUSTER) != is_of_cluster);
+        let kind = if is_of_cluster { "a data directory" } else { "a cluster" };
+        let hint = |backup: &Backup| format!("; '{}' IN '{}' is a newer backup, of {kind}", backup.name, self.place);
+        newer.map(hint).unwrap_or_default()
+    }
 }
 
-/// Makes the tables of a backup; what was done.
-pub fn restore(database: &Arc<Database>, from: Origin<'_>, cancel: &CancelToken) -> Result<String> {
-    let cancelled = || cancel.check().is_err();
-    let place = Place::open(from.place, false, &cancelled)?;
-    let all = from.candidates(&place)?;
-    let Some(Backup { name, .. }) = all.iter().find(|backup| backup.has(MANIFEST)) else {
-        let of_clusters = "it contains only cluster backups: run RESTORE on a cluster";
-        return Err(from.failed(if all.is_empty() { "no backup found" } else { of_clusters }));
-    };
-    let tables = place.restore(database, (name, MANIFEST))?;
-    Ok(format!("backup {name}: {} restored", count(tables, "table")))
+/// The end of the message of a restore that passed over a newer backup of the other kind.
+///
+/// # Errors
+/// If the place cannot be read.
+pub fn newer_backup_hint(place: &Place<'_>, from: Origin<'_>, chosen: &str) -> Result<String> {
+    Ok(from.newer_hint(&from.candidates(place)?, chosen))
 }
 
 /// The database of a backup of a cluster, as the backup describes it.
@@ -131,6 +154,7 @@ impl Definitions {
     pub fn needs_version_5(&self) -> bool {
         let mut texts = self.views.iter().map(|(_, sql)| sql).chain(&self.collation);
         self.tables.iter().any(|table| table.table().needs_version_5())
+            || self.views.iter().any(|(name, _)| stoa_plan::names::TableName::decode(name).needs_version_5())
             || texts.any(|text| stoa_plan::Collation::is_version_2_in(text))
     }
 
@@ -161,6 +185,12 @@ impl Definitions {
         Ok(definitions)
     }
 
+    /// Those in a backup of a cluster.
+    pub(crate) fn read(place: &Place<'_>, from: Origin<'_>, backup: &str) -> Result<Definitions> {
+        let bytes = place.read(backup, CLUSTER)?.unwrap_or_default();
+        Definitions::decode(&bytes).map_err(|why| from.failed(&format!("backups/{backup}/{CLUSTER} is damaged: {why}")))
+    }
+
     /// The backup that is meant of a database: its name and its description.
     ///
     /// # Errors
@@ -169,19 +199,15 @@ impl Definitions {
         let all = from.candidates(place)?;
         let mut others = BTreeSet::new();
         for backup in all.iter().filter(|backup| backup.has(CLUSTER)) {
-            let bytes = place.read(&backup.name, CLUSTER)?.unwrap_or_default();
-            let damaged = |why: String| from.failed(&format!("backups/{}/{CLUSTER} is damaged: {why}", backup.name));
-            let definitions = Definitions::decode(&bytes).map_err(damaged)?;
+            let definitions = Definitions::read(place, from, &backup.name)?;
             if definitions.database.eq_ignore_ascii_case(database) {
                 return Ok((backup.name.clone(), definitions));
             }
             others.insert(definitions.database);
         }
-        let others: Vec<String> = others.into_iter().collect();
-        Err(from.failed(&match (others.is_empty(), all.is_empty()) {
-            (false, _) => format!("no backup of '{database}' found, only of {}", others.join(", ")),
-            (true, false) => "it contains only data directory backups: run RESTORE with --data".to_owned(),
-            (true, true) => "no backup found".to_owned(),
-        }))
+        if others.is_empty() && !all.is_empty() {
+            return Err(from.failed("it contains only data directory backups"));
+        }
+        Err(from.lacks(database, others))
     }
 }

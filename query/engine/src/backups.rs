@@ -9,6 +9,7 @@ use stoa_backup::{Backup, CLUSTER, Damage, MANIFEST, Place, Removed, made_at, no
 use stoa_columnstore::{BackupContents, BackupSegment};
 use stoa_exec::CancelToken;
 
+use crate::backup::accounts::ACCOUNTS;
 use crate::backup::{Definitions, Origin};
 use crate::{Error, Outcome, Result, count, text_table};
 
@@ -135,7 +136,8 @@ fn check(place: &Place<'_>, only: Option<&str>) -> Result<Outcome> {
         }
         match describe(place, backup)? {
             Err(Damage { file, what }) => row("", "damaged", &file, &what),
-            Ok(Description { database, manifests, .. }) => {
+            Ok(Description { database, mut manifests, .. }) => {
+                manifests.extend(backup.has(ACCOUNTS).then(|| ACCOUNTS.to_owned()));
                 let damages = place.check(&backup.name, &manifests, &mut seen)?;
                 if damages.is_empty() {
                     row(&database, "whole", "", "");

@@ -3,6 +3,7 @@
 //! Tables of the first one, `stoa`, are kept under their plain names, as in directories from before there were others; those of another
 //! one under names that begin with it. Each of these databases has an entry, [`LocalName::Database`], which is stored among the views.
 //! The entry also holds the default collation, so the first database has one if that was set.
+//! A database that RESTORE is still loading has a temporary name.
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -102,10 +103,19 @@ impl Names {
 
 /// The databases of a directory, in lower case.
 pub(crate) fn all(database: &Database) -> BTreeSet<String> {
-    stored(database).into_iter().filter(|name| DroppedName::decode(name).is_none()).collect()
+    stored(database).into_iter().filter(|name| DroppedName::decode(name).is_none() && !is_staged(name)).collect()
 }
 
-/// The same, including those in the recycle bin.
+fn is_staged(name: &str) -> bool {
+    matches!(LocalName::decode(name), LocalName::Temporary { .. })
+}
+
+/// Deletes the databases whose restore a crash has interrupted.
+pub(crate) fn purge_staged(database: &Arc<Database>) -> Result<()> {
+    stored(database).iter().filter(|name| is_staged(name)).try_for_each(|name| purge(database, name))
+}
+
+/// The same as [`all`], including those in the recycle bin and those that are being restored.
 pub(crate) fn stored(database: &Database) -> BTreeSet<String> {
     let tables = database.tables();
     let tables = tables.iter().filter_map(|table| TableName::decode(table.name()).database.map(str::to_owned));
@@ -171,13 +181,17 @@ fn entry_key(name: &str) -> String {
 }
 
 fn write_entry(database: &Arc<Database>, name: &str, collation: Option<&str>) -> Result<()> {
-    const TEXT: &str = "SELECT 1";
     let known = |name| Collation::written(name).ok_or_else(|| Error::Invalid(format!("collation '{name}' does not exist")));
-    let text = collation.map(known).transpose()?.map(|collation| collation.declare(TEXT));
+    store_entry(database, name, collation.map(known).transpose()?)
+}
+
+pub(crate) fn store_entry(database: &Arc<Database>, name: &str, collation: Option<Collation>) -> Result<()> {
+    const TEXT: &str = "SELECT 1";
+    let text = collation.map(|collation| collation.declare(TEXT));
     Ok(database.create_view(&entry_key(name), text.as_deref().unwrap_or(TEXT), true)?)
 }
 
-fn check_new_name(database: &Database, name: &str) -> Result<()> {
+pub(crate) fn check_new_name(database: &Database, name: &str) -> Result<()> {
     if all(database).contains(&name.to_lowercase()) {
         return Err(Error::Known(Cause::DatabaseExists, format!("database '{name}' already exists")));
     }
@@ -213,8 +227,29 @@ pub(crate) fn rename(database: &Arc<Database>, from: &str, to: &str) -> Result<(
     if DroppedName::decode(to).is_none() {
         check_new_name(database, to)?;
     }
-    let is_of = |kept: &str| TableName::decode(kept).database == Some(&key);
-    let moved = |kept: &str| if is_of(kept) { qualified(to, TableName::decode(kept).table) } else { kept.to_owned() };
+    Ok(database.commit_schema(&moves(database, &key, &|table| qualified(to, table)))?)
+}
+
+/// Moves the contents of a restored database to a new or empty one, in one commit. An empty one keeps its default collation, unless the
+/// restored one declares another.
+#[cfg(feature = "backup")]
+pub(crate) fn publish(database: &Arc<Database>, staged: &str, to: &str) -> Result<()> {
+    let (names, entry) = (Names { home: to.into() }, entry_key(to));
+    let key =
+        |table: &str| if LocalName::decode(table) == LocalName::Database { entry.clone() } else { names.kept(table).into() };
+    let mut changes = moves(database, staged, &key);
+    if exists(database, to) && collation(database, staged).is_none() {
+        changes.retain(|change| change.name() != entry);
+    } else if database.view(&entry).is_some() {
+        changes.push(SchemaChange::DropView(entry));
+    }
+    Ok(database.commit_schema(&changes)?)
+}
+
+/// The changes that give all objects of a database the keys that `key` makes of their names in it.
+fn moves(database: &Database, from: &str, key: &dyn Fn(&str) -> String) -> Vec<SchemaChange> {
+    let is_of = |kept: &str| TableName::decode(kept).database == Some(from);
+    let moved = |kept: &str| if is_of(kept) { key(TableName::decode(kept).table) } else { kept.to_owned() };
     let change = |def: &TableDef| match def.is_temporary() {
         true => SchemaChange::Drop(def.table_version()),
         false => SchemaChange::Alter { table: def.table_version(), def: renamed(def, &moved).with_state(TableState::Live) },
@@ -225,7 +260,7 @@ pub(crate) fn rename(database: &Arc<Database>, from: &str, to: &str) -> Result<(
         changes.push(SchemaChange::CreateView { name: moved(&name), sql: text });
         changes.push(SchemaChange::DropView(name));
     }
-    Ok(database.commit_schema(&changes)?)
+    changes
 }
 
 #[cfg(test)]

@@ -1,5 +1,7 @@
 //! A data directory in this process as a [`Store`].
 
+#[cfg(feature = "backup")]
+pub(crate) mod backups;
 mod load;
 mod recycle_bin;
 mod tables;
@@ -111,6 +113,7 @@ impl Embedded {
             ttl: None,
             view_states,
         };
+        databases::purge_staged(&store.database)?;
         for name in store.databases() {
             let home: Arc<dyn Store> = Arc::new(store.on(&name));
             roll_back_abandoned_ddl(&*home)?;
@@ -448,6 +451,10 @@ impl Store for Embedded {
             AdminCommand::ResourcePools => show_resource_pools(&self.pools.current()),
             command => admin::administer(self, command, cancel),
         }
+    }
+
+    fn administer_with_users(&self, command: &AdminCommand, cancel: &CancelToken) -> Result<Outcome> {
+        admin::backups(self, command, Some(self.deployment()), cancel)
     }
 
     fn worker_threads(&self) -> usize {

@@ -61,6 +61,12 @@ mod writes;
 pub mod internal {
     pub use crate::authorization::account::Account;
     pub use crate::authorization::requirements::Requirements;
+    #[cfg(feature = "backup")]
+    pub use crate::backup::accounts::{read_accounts, save_accounts, with_accounts};
+    #[cfg(feature = "backup")]
+    pub use crate::backup::{newer_backup_hint, source::BackupDatabase};
+    #[cfg(feature = "backup")]
+    pub use crate::ddl::restore::{is_empty_database, restore_database};
     pub use crate::ddl::schema::staged_definition;
     pub use crate::ddl::temporary::purge_temporary;
     pub use crate::ddl::variables::stores_session_function;

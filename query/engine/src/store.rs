@@ -410,6 +410,15 @@ pub trait Store: Send + Sync {
     /// Those of the command, or that this store has nothing to administer.
     fn administer(&self, command: &AdminCommand, cancel: &CancelToken) -> Result<Outcome>;
 
+    /// Runs BACKUP DATABASE or RESTORE DATABASE, including the accounts.
+    ///
+    /// # Errors
+    /// As [`Store::administer`].
+    #[doc(hidden)]
+    fn administer_with_users(&self, _command: &AdminCommand, _cancel: &CancelToken) -> Result<Outcome> {
+        Err(crate::cluster_store::no_account_backups())
+    }
+
     /// The number of worker threads of this process.
     fn worker_threads(&self) -> usize {
         1

@@ -228,6 +228,8 @@ pub enum Statement {
     },
     /// `ALTER TABLE` with a SORT KEY or SHARD KEY clause.
     AlterKeys(Alter, Box<StorageKeys>),
+    /// `BACKUP DATABASE` or `RESTORE DATABASE`, followed by `WITH USERS`.
+    WithUsers(AdminCommand),
     /// `ALTER PIPELINE ... SKIP FILE`.
     SkipPipelineFile {
         /// The pipeline.
@@ -324,6 +326,7 @@ impl Statement {
             | Statement::Use { .. }
             | Statement::DescribeFile(_)
             | Statement::DescribeQuery(_)
+            | Statement::WithUsers(_)
             | Statement::LeaveOut { .. }
             | Statement::Kill { .. }
             | Statement::SetTimeZone { .. }
@@ -349,7 +352,7 @@ impl Statement {
             | Statement::Truncate { .. }
             | Statement::Alter(_)
             | Statement::AlterKeys(..) => true,
-            Statement::Admin(command) => command.effect() == Effect::Catalog,
+            Statement::Admin(command) | Statement::WithUsers(command) => command.effect() == Effect::Catalog,
             Statement::Recycle(statement) => !matches!(statement, Recycle::Show(_)),
             Statement::Pipeline(statement) => statement.changes_catalog(),
             Statement::MaterializedView(statement) => !matches!(statement, MaterializedViewStatement::Refresh { .. }),

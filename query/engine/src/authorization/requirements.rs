@@ -69,7 +69,7 @@ impl Requirements<'_> {
             Statement::Copy(Copy::From(load)) => self.check_added(&load.table, load.on_duplicate),
             // What they do with files is checked when these are opened.
             Statement::Copy(Copy::To { .. }) | Statement::DescribeFile(_) => Ok(()),
-            Statement::Admin(command) => self.check_command(command),
+            Statement::Admin(command) | Statement::WithUsers(command) => self.check_command(command),
             Statement::Recycle(statement) => self.check_recycle(statement),
             Statement::Pipeline(statement) => self.check_pipeline_statement(statement),
             // The privileges depend on the stored pipeline.

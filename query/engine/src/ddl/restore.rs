@@ -1,25 +1,22 @@
-//! RESTORE TABLE loads the rows of a backup into a staged table, and publishes it with its sequences in one commit.
+//! Restores by rows: RESTORE TABLE, and RESTORE DATABASE where the files of the backup do not fit the store.
 //!
-//! Rows are partitioned anew, so the backup may be of a data directory or of a cluster with any number of partitions.
+//! The rows are loaded into staged tables, which one commit publishes. They are partitioned anew, so the backup may be of a data directory
+//! or of a cluster with any number of partitions.
 
-use std::sync::Arc;
-
-use arrow::array::RecordBatch;
 use stoa_admin::{AdminCommand, BackupsCommand};
 use stoa_backup::{MANIFEST, Place};
-use stoa_columnstore::{TableDef, Ttl};
-use stoa_error::Cause;
+use stoa_columnstore::{SchemaChange, TableDef, TableKind, Ttl};
 use stoa_exec::CancelToken;
 use stoa_plan::names::{TableName, has_reserved_character, qualified, relative};
 
 use super::recycle::with_hint;
 use super::schema::SchemaTransaction;
 use super::{distribution, sequences, ttl, variables};
-use crate::databases::Names;
-use crate::names::{kinds, same_name};
+use crate::backup::source::BackupDatabase;
+use crate::names::kinds;
 use crate::statements::expressions;
 use crate::writes::Writes;
-use crate::{Definitions, Error, Origin, Outcome, Result, Store, count, renamed};
+use crate::{Definitions, Error, Origin, Outcome, Result, Store, count, is_sequence, renamed};
 
 /// Runs RESTORE TABLE, and passes other commands on to the store.
 pub(crate) fn administer(writes: &Writes, command: &AdminCommand, cancel: &CancelToken) -> Result<Outcome> {
@@ -37,15 +34,16 @@ pub(crate) fn administer(writes: &Writes, command: &AdminCommand, cancel: &Cance
     let home = writes.store().in_database(&target)?;
     let (writes, cancelled) = (writes.scoped(|names| names.cx.store = home), || cancel.check().is_err());
     let origin = Origin { place, backup: Some(backup.as_str()).filter(|name| !name.is_empty()) };
-    let source = Source::find(Place::open(place, false, &cancelled)?, origin, &database)?;
+    let place = Place::open(place, false, &cancelled)?;
+    let source = find(&place, origin, &database)?;
     let rows = restore(&writes, &source, table, &name, cancel)?;
     Ok(Outcome::Done(format!("backup {}: table {shown} restored with {}", source.backup, count(rows, "row"))))
 }
 
-fn restore(writes: &Writes, source: &Source<'_>, table: &str, name: &str, cancel: &CancelToken) -> Result<u64> {
+fn restore(writes: &Writes, source: &BackupDatabase<'_>, table: &str, name: &str, cancel: &CancelToken) -> Result<u64> {
     let store = writes.store();
     let mut transaction = SchemaTransaction::begin(store, &[name], cancel)?;
-    let stored = source.definition(table)?;
+    let stored = source.table(table)?;
     transaction.check_free(name).map_err(with_hint)?;
     if variables::stores_session_function(&stored) {
         store.deployment().check_session_functions()?;
@@ -54,7 +52,7 @@ fn restore(writes: &Writes, source: &Source<'_>, table: &str, name: &str, cancel
     for (ordinal, column) in stored.columns.iter().enumerate() {
         let used = stored.computed(ordinal).and_then(|computed| computed.sequence());
         let Some(used) = used.filter(|used| !names.iter().any(|(known, _)| known == used)) else { continue };
-        let sequence = source.definition(used)?;
+        let sequence = source.table(used)?;
         let restored = match kinds::is_owned(&sequence) {
             true => transaction.sequence_name(name, &column.name),
             // Other tables may use it.
@@ -74,72 +72,45 @@ fn restore(writes: &Writes, source: &Source<'_>, table: &str, name: &str, cancel
     Ok(rows)
 }
 
-/// One database of a backup.
-struct Source<'p> {
-    place: Place<'p>,
-    backup: String,
-    contents: Contents,
+/// The backup that RESTORE TABLE reads: the newest one if it is of a data directory, and otherwise preferably one of a cluster.
+fn find<'p>(place: &'p Place<'p>, origin: Origin<'_>, database: &str) -> Result<BackupDatabase<'p>> {
+    let of_directory = origin.candidates(place)?.into_iter().enumerate().find(|(_, backup)| backup.has(MANIFEST));
+    match (of_directory, Definitions::find(place, origin, database)) {
+        (Some((0, backup)), _) | (Some((_, backup)), Err(_)) => BackupDatabase::open(place, origin, &backup, database),
+        (_, found) => found.map(|(backup, definitions)| BackupDatabase::of_cluster(place, backup, definitions)),
+    }
 }
 
-enum Contents {
-    Directory(Names),
-    Cluster(Definitions),
+/// Whether the database of a store has no objects, apart from temporary and dropped ones.
+#[must_use]
+pub fn is_empty_database(store: &dyn Store) -> bool {
+    store.tables().iter().all(|def| def.is_temporary()) && store.views().is_empty()
 }
 
-impl<'p> Source<'p> {
-    fn find(place: Place<'p>, origin: Origin<'_>, database: &str) -> Result<Source<'p>> {
-        let of_directory = origin.candidates(&place)?.into_iter().enumerate().find(|(_, backup)| backup.has(MANIFEST));
-        let (backup, contents) = match (of_directory, Definitions::find(&place, origin, database)) {
-            (Some((0, backup)), _) | (Some((_, backup)), Err(_)) => {
-                (backup.name, Contents::Directory(Names { home: database.into() }))
-            }
-            (_, found) => found.map(|(backup, definitions)| (backup, Contents::Cluster(definitions)))?,
-        };
-        Ok(Source { place, backup, contents })
+/// Fills the empty database of a store, in one commit. Definitions and the entries among the views stay as they are in the backup.
+///
+/// # Errors
+/// If the backup cannot be read, or the statement is cancelled. Nothing is changed then.
+pub fn restore_database(store: &dyn Store, source: &BackupDatabase<'_>, cancel: &CancelToken) -> Result<()> {
+    let (mut tables, views) = (Vec::from_iter(source.tables()), &source.definitions.views);
+    tables.sort_by_key(|def| !is_sequence(def));
+    let names = tables.iter().map(|def| def.name.as_str()).chain(views.iter().map(|(name, _)| name.as_str()));
+    let mut transaction = SchemaTransaction::begin(store, &Vec::from_iter(names), cancel)?;
+    for stored in &tables {
+        cancel.check()?;
+        // These keep all their rows in one partition. The others get the default of the store.
+        let partitions = u32::from(matches!(stored.kind(), TableKind::Sequence { .. } | TableKind::Pipeline));
+        let staged = transaction.stage_table(&TableDef { partitions, ..TableDef::clone(stored).restored() }, None)?;
+        source.copy(stored, store, &staged, cancel)?;
     }
-
-    fn missing(&self, table: &str) -> Error {
-        let hint = "select another one with FROM 'backup' IN 'location' (see SHOW BACKUPS)";
-        Error::Known(Cause::NoTable, format!("table '{table}' does not exist in backup {}: {hint}", self.backup))
+    let mut changes = transaction.publications()?;
+    for (change, stored) in changes.iter_mut().zip(&tables) {
+        if let SchemaChange::Alter { def, .. } = change {
+            // A staged table has none.
+            *def = def.clone().with_materialized_views(stored.materialized_views().to_vec());
+        }
     }
-
-    fn definition(&self, table: &str) -> Result<Arc<TableDef>> {
-        let found = match &self.contents {
-            Contents::Directory(names) => {
-                let found = self.place.open_table((&self.backup, MANIFEST), &names.kept(table))?;
-                found.map(|(table, _)| names.seen_def(table.definition()))
-            }
-            Contents::Cluster(all) => {
-                all.tables.iter().map(stoa_catalog::Definition::table).find(|def| same_name(&def.name, table)).cloned()
-            }
-        };
-        found.ok_or_else(|| self.missing(table))
-    }
-
-    /// Loads the rows of a table into a staged one, and returns their number.
-    fn copy(&self, def: &TableDef, store: &dyn Store, staged: &str, cancel: &CancelToken) -> Result<u64> {
-        let (key, files) = match &self.contents {
-            Contents::Directory(names) => (names.kept(&def.name).into_owned(), vec![MANIFEST.to_owned()]),
-            Contents::Cluster(all) => {
-                let mut sharded = all.manifests();
-                let reference = sharded.split_off(all.partitions as usize);
-                (def.name.clone(), if def.reference { reference } else { sharded })
-            }
-        };
-        store.retry_limit().retry(cancel, || {
-            let mut rows = store.rows(staged)?;
-            for file in &files {
-                let manifest = (self.backup.as_str(), file.as_str());
-                let (mut table, _scratch) = self.place.open_table(manifest, &key)?.ok_or_else(|| self.missing(&def.name))?;
-                while let Some(columns) = self.place.with_segments(manifest, |fetch| table.read(fetch))? {
-                    cancel.check()?;
-                    if columns.first().is_some_and(|column| !column.is_empty()) {
-                        let named = def.columns.iter().map(|column| &column.name).zip(columns);
-                        rows.push(&RecordBatch::try_from_iter(named).map_err(stoa_exec::Error::from)?)?;
-                    }
-                }
-            }
-            rows.finish()
-        })
-    }
+    changes.extend(views.iter().cloned().map(|(name, sql)| SchemaChange::CreateView { name, sql }));
+    cancel.check()?;
+    if changes.is_empty() { Ok(()) } else { store.commit_schema(changes) }
 }

@@ -232,11 +232,11 @@ impl<'s> SchemaTransaction<'s> {
         self.commit_with(Disposal::Purge)
     }
 
-    /// As [`SchemaTransaction::commit`]; `disposal` applies to the tables and sequences that are dropped or replaced.
-    pub fn commit_with(mut self, disposal: Disposal) -> Result<()> {
+    /// The changes that publish the staged tables.
+    pub fn publications(&self) -> Result<Vec<SchemaChange>> {
         let published =
             |name: &str| self.staged.iter().find(|staged| staged.hidden == name).map_or(name, |staged| &staged.name).to_owned();
-        let mut changes = std::mem::take(&mut self.changes);
+        let mut changes = vec![];
         for Staged { hidden, replaces, def, .. } in &self.staged {
             let staged = self.store.table(hidden).ok_or_else(|| stoa_columnstore::Error::Altered(hidden.clone()))?;
             let (def, staged) =
@@ -246,6 +246,13 @@ impl<'s> SchemaTransaction<'s> {
                 None => SchemaChange::Alter { table: staged, def },
             });
         }
+        Ok(changes)
+    }
+
+    /// As [`SchemaTransaction::commit`]; `disposal` applies to the tables and sequences that are dropped or replaced.
+    pub fn commit_with(mut self, disposal: Disposal) -> Result<()> {
+        let mut changes = std::mem::take(&mut self.changes);
+        changes.extend(self.publications()?);
         self.raise_barrier(changes.iter().map(|change| self.impact(change)).max().unwrap_or(Impact::None))?;
         changes = self.dependents.complete(self.store, &changes)?;
         // During a rolling upgrade a cluster applies the changes one by one. In this order no table lacks its sequences.

@@ -115,8 +115,8 @@ impl Dispatcher {
             // The table is filled outside the transaction. A snapshot taken by its query would show it empty.
             self.transactions().take_snapshot(cancel)?;
         }
-        if let Statement::Admin(command) = statement {
-            return match self.store().forward_command(command, cancel)? {
+        if let Statement::Admin(command) | Statement::WithUsers(command) = statement {
+            return match self.forward_command(statement, command, cancel)? {
                 Some(outcome) => out.send(outcome),
                 None => self.execute(statement, cancel, progress, out),
             };
@@ -130,6 +130,12 @@ impl Dispatcher {
         };
         self.cx().diagnostics.set_affected_rows(changed);
         out.send(outcome)
+    }
+
+    /// Has the leader run the command of a statement; `None`: it runs here.
+    fn forward_command(&self, statement: &Statement, command: &AdminCommand, cancel: &CancelToken) -> Result<Option<Outcome>> {
+        let Statement::WithUsers(_) = statement else { return self.store().forward_command(command, cancel) };
+        Ok(self.store().deployment().forward(&format!("{} WITH USERS", command.sql()), cancel)?.map(|(outcome, _)| outcome))
     }
 
     /// Runs a statement on the store that can change the catalog.
@@ -225,6 +231,7 @@ impl Dispatcher {
             }
             #[cfg(not(feature = "backup"))]
             Statement::Admin(command) => self.store().administer(&self.cx().client.file_access.confine(command)?, cancel),
+            Statement::WithUsers(command) => self.administer_with_users(command, cancel),
             Statement::Insert(_) | Statement::Update(_) | Statement::Delete(_) | Statement::Merge(_) => {
                 return self.invoke(&run::invocation(self.writes(), statement)?, cancel, progress, out);
             }
@@ -245,6 +252,10 @@ impl Dispatcher {
             Statement::LeaveOut { offline } => done(self.store().deployment().leave_out(*offline)?),
         };
         out.send(with_visible_names(outcome?))
+    }
+
+    fn administer_with_users(&self, command: &AdminCommand, cancel: &CancelToken) -> Result<Outcome> {
+        self.store().administer_with_users(&self.cx().client.file_access.confine(command)?, cancel)
     }
 
     fn set_time_zone(&self, zone: &str) -> Result<String> {

@@ -79,7 +79,9 @@ impl Transactions {
                 _ => self.check_read_write(),
             },
             Access::Admin => match statement {
-                Statement::Kill { .. } | Statement::Admin(AdminCommand::KillQuery { .. } | AdminCommand::Backup { .. }) => Ok(()),
+                Statement::Kill { .. }
+                | Statement::Admin(AdminCommand::KillQuery { .. } | AdminCommand::Backup { .. })
+                | Statement::WithUsers(AdminCommand::Backup { .. }) => Ok(()),
                 _ => self.check_read_write(),
             },
             Access::Transaction => match statement {

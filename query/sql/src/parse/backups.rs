@@ -8,7 +8,7 @@ use super::cluster::number;
 use super::cursor::Cursor;
 use crate::{SqlError, Statement};
 
-/// `BACKUP [DATABASE] [d] [WITH INIT | WITH DIFFERENTIAL] TO 'place'`.
+/// `BACKUP [DATABASE] [d] [WITH INIT | WITH DIFFERENTIAL] TO 'place' [WITH USERS]`.
 pub(super) fn backup(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
     cursor.next();
     let database = database(&mut cursor, &["WITH", "TO"])?;
@@ -21,11 +21,10 @@ pub(super) fn backup(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
     }
     cursor.expect("TO")?;
     let to = quoted(&mut cursor, "a path")?;
-    cursor.expect_end()?;
-    Ok(Statement::Admin(AdminCommand::Backup { database, to, incremental }))
+    with_users(cursor, AdminCommand::Backup { database, to, incremental })
 }
 
-/// `RESTORE [DATABASE] [d [AS new]] FROM ['backup' IN] 'place'`.
+/// `RESTORE [DATABASE] [d [AS new]] FROM ['backup' IN] 'place' [WITH USERS]`.
 pub(super) fn restore(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
     cursor.next();
     if cursor.take("TABLE") {
@@ -41,8 +40,17 @@ pub(super) fn restore(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
     } else {
         AdminCommand::Restore { database, new_name, from }
     };
+    with_users(cursor, command)
+}
+
+/// `[WITH USERS]`, at the end of a command.
+fn with_users(mut cursor: Cursor<'_>, command: AdminCommand) -> Result<Statement, SqlError> {
+    let has_users = cursor.take("WITH");
+    if has_users {
+        cursor.expect("USERS")?;
+    }
     cursor.expect_end()?;
-    Ok(Statement::Admin(command))
+    Ok(if has_users { Statement::WithUsers(command) } else { Statement::Admin(command) })
 }
 
 /// `RESTORE TABLE [d.]t [AS [e.]new] FROM ['backup' IN] 'place'`, after TABLE.
@@ -192,6 +200,8 @@ mod tests {
             ("BACKUP DATABASE \"\" TO 'b'", "expected a name"),
             ("BACKUP DATABASE d WITH LUCK TO 'b'", "expected INIT or DIFFERENTIAL"),
             ("BACKUP DATABASE d TO 'b' NOW", "expected the end"),
+            ("BACKUP DATABASE d TO 'b' WITH ROLES", "expected USERS"),
+            ("RESTORE TABLE t FROM 'b' WITH USERS", "expected the end"),
             ("RESTORE DATABASE d TO 'b'", "expected FROM"),
             ("RESTORE DATABASE d AS FROM 'b'", "expected"),
             ("RESTORE DATABASE d FROM 'b' IN", "expected a path in quotes"),

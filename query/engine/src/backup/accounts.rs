@@ -1,0 +1,59 @@
+//! The accounts in a backup that was made WITH USERS: an opaque document that the store exports and imports.
+//!
+//! Its file has the form of a manifest. That gives it a checksum, and older releases, which take every unknown file of a backup for a
+//! manifest, can still check and drop the backup.
+
+use stoa_backup::Place;
+use stoa_columnstore::internal::BackupManifest;
+use stoa_plan::names::LocalName;
+
+use super::Origin;
+use crate::{ClusterStore, Error, Result};
+
+/// The name of the file.
+pub(crate) const ACCOUNTS: &str = "accounts";
+
+/// Adds the accounts to a backup that is not whole yet.
+///
+/// # Errors
+/// If the file cannot be written.
+pub fn save_accounts(place: &Place<'_>, backup: &str, document: &[u8]) -> Result<()> {
+    let digits = document.iter().flat_map(|byte| [byte >> 4, byte & 15]).filter_map(|digit| char::from_digit(digit.into(), 16));
+    let manifest = BackupManifest::of_entry(&LocalName::Accounts.encode(), digits.collect())?;
+    Ok(place.write(backup, ACCOUNTS, &manifest)?)
+}
+
+/// The accounts of a backup.
+///
+/// # Errors
+/// If it has none, or their file is damaged.
+pub fn read_accounts(place: &Place<'_>, from: Origin<'_>, backup: &str) -> Result<Vec<u8>> {
+    if place.read(backup, ACCOUNTS)?.is_none() {
+        return Err(from.failed(&format!("backups/{backup}/{ACCOUNTS} is missing: only a backup WITH USERS has accounts")));
+    }
+    let bytes = |(_, digits): (String, String)| {
+        (0..digits.len()).step_by(2).map(|at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok()).collect()
+    };
+    let document = place.open_manifest((backup, ACCOUNTS))?.contents.views().pop().and_then(bytes);
+    document.ok_or_else(|| from.failed(&format!("backups/{backup}/{ACCOUNTS} is damaged: it has no accounts")))
+}
+
+/// Runs a restore, and then imports the backup's accounts into `target`, if there is one. Grants need their objects to exist.
+///
+/// # Errors
+/// Those of the restore and of the import. Missing or damaged accounts are found first.
+pub fn with_accounts(
+    target: Option<&dyn ClusterStore>,
+    (place, from, backup): (&Place<'_>, Origin<'_>, &str),
+    restore: impl FnOnce() -> Result<String>,
+) -> Result<String> {
+    let Some(target) = target else { return restore() };
+    let document = read_accounts(place, from, backup)?;
+    // A store that cannot have accounts fails here, before anything has changed.
+    target.export_accounts()?;
+    let done = restore()?;
+    match target.import_accounts(&document) {
+        Ok(()) => Ok(format!("{done}; accounts restored")),
+        Err(error) => Err(Error::Known(error.cause(), format!("{done}, but its accounts were not restored: {error}"))),
+    }
+}
