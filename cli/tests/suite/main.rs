@@ -119,6 +119,7 @@ mod rust_api;
 mod s3;
 mod scheduling;
 mod serve;
+mod server_to_cluster;
 mod sessions;
 mod settings;
 mod shared_syncs;
