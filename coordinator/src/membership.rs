@@ -14,6 +14,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
+use stoa_catalog::internal::{Metadata, Proposal};
 use stoa_catalog::{Catalog, Command, NodeId};
 use stoa_columnstore::lock_file;
 use stoa_consensus::{Consensus, ConsensusError, Options, Transport};
@@ -326,6 +327,11 @@ impl Membership {
         self.consensus.read().as_ref().map(|consensus| consensus.catalog()).unwrap_or_default()
     }
 
+    /// [`Membership::catalog`] with its supplement.
+    pub(crate) fn metadata(&self) -> Metadata {
+        self.consensus.read().as_ref().map(|consensus| consensus.metadata()).unwrap_or_default()
+    }
+
     /// Waits until the catalog is of another version, at most so long.
     pub fn wait_for_change(&self, version: u64, limit: Duration) {
         match self.consensus() {
@@ -339,8 +345,13 @@ impl Membership {
     /// # Errors
     /// If the command is refused, this coordinator does not lead, or no majority answers.
     pub fn change(&self, command: &Command) -> Result<Arc<Catalog>> {
-        self.catalog().require(command.level(), "this operation").map_err(|error| Error::Invalid(error.to_string()))?;
-        self.consensus()?.propose(command).map_err(consensus_error)
+        self.submit(Proposal::Command(command.clone()))
+    }
+
+    /// As [`Membership::change`], also for changes of the supplement.
+    pub(crate) fn submit(&self, proposal: Proposal) -> Result<Arc<Catalog>> {
+        self.catalog().require(proposal.level(), "this operation").map_err(|error| Error::Invalid(error.to_string()))?;
+        self.consensus()?.submit(proposal).map_err(consensus_error)
     }
 }
 

@@ -23,6 +23,7 @@ mod redundancy;
 mod roles;
 mod split;
 mod standing;
+mod supplement;
 #[cfg(test)]
 mod tests;
 mod tombstones;
@@ -50,6 +51,7 @@ pub use users::{Grants, Privilege, Scope, User};
 #[doc(hidden)]
 pub mod internal {
     pub use crate::decisions::latency::{Latencies, SLOW_LEAF_LATENCY, Signal};
+    pub use crate::supplement::{Metadata, Proposal, Supplement, SupplementChange, apply};
     pub use crate::tombstones::{Tombstones, has_successor};
 }
 

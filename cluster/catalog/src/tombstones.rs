@@ -9,6 +9,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use stoa_columnstore::TableDef;
 
+use crate::supplement::{self, Metadata, Proposal};
 use crate::{Catalog, CatalogError, Command, FeatureLevel};
 
 /// Per kind. Older drops are forgotten, which only leaves files behind.
@@ -50,14 +51,16 @@ enum Dropped {
 }
 
 impl Tombstones {
-    /// Applies a command to the catalog, and records its drops.
+    /// Applies an entry of the Raft log, and records its drops.
     ///
     /// # Errors
-    /// As [`Catalog::apply`].
-    pub fn apply(self: &mut Arc<Self>, catalog: &mut Catalog, command: &Command) -> Result<(), CatalogError> {
-        let drops = if catalog.feature_level >= FeatureLevel::V2 { drops(catalog, command) } else { vec![] };
-        catalog.apply(command)?;
-        if matches!(command, Command::Recover(_)) {
+    /// As [`supplement::apply`].
+    pub fn apply(self: &mut Arc<Self>, metadata: &mut Metadata, proposal: &Proposal) -> Result<(), CatalogError> {
+        let (catalog, commands) = (Arc::make_mut(&mut metadata.catalog), proposal.commands());
+        let recorded = commands.iter().filter(|_| catalog.feature_level >= FeatureLevel::V2);
+        let drops: Vec<_> = recorded.flat_map(|command| drops(catalog, command)).collect();
+        supplement::apply(catalog, Arc::make_mut(&mut metadata.supplement), proposal)?;
+        if matches!(commands.first(), Some(Command::Recover(_))) {
             // They belong to another history.
             *self = Arc::default();
         }

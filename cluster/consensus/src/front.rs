@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use openraft::error::{ChangeMembershipError, ClientWriteError, ForwardToLeader, RaftError};
 use openraft::{BasicNode, ChangeMembers, ServerState, SnapshotPolicy};
 use parking_lot::Mutex;
+use stoa_catalog::internal::{Metadata, Proposal};
 use stoa_catalog::{Catalog, Command, NodeId};
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
@@ -132,8 +133,17 @@ impl Consensus {
     /// If the catalog refuses the command, this node does not lead, or no majority answers in time; see [`ConsensusError`] for what is
     /// known of the command then.
     pub fn propose(&self, command: &Command) -> Result<Arc<Catalog>> {
-        let (raft, command) = (self.raft.clone(), command.clone());
-        let written = self.run(self.options.change_timeout, async move { raft.client_write(command).await })?;
+        self.submit(Proposal::Command(command.clone()))
+    }
+
+    /// As [`Consensus::propose`], also for changes of the supplement.
+    ///
+    /// # Errors
+    /// As [`Consensus::propose`].
+    #[doc(hidden)]
+    pub fn submit(&self, proposal: Proposal) -> Result<Arc<Catalog>> {
+        let raft = self.raft.clone();
+        let written = self.run(self.options.change_timeout, async move { raft.client_write(proposal).await })?;
         match written.map_err(|error| self.change_failed(error))?.data.refused {
             Some(why) => Err(ConsensusError::Refused(why)),
             None => Ok(self.catalog()),
@@ -144,6 +154,13 @@ impl Consensus {
     #[must_use]
     pub fn catalog(&self) -> Arc<Catalog> {
         self.catalog.catalog()
+    }
+
+    /// [`Consensus::catalog`] with its supplement.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn metadata(&self) -> Metadata {
+        self.catalog.metadata()
     }
 
     /// The drops that this node has applied. They are at least as new as an earlier [`Consensus::catalog`].

@@ -39,7 +39,8 @@ use openraft::BasicNode;
 use serde::{Deserialize, Serialize};
 use stoa_replication::internal::Periods;
 
-use stoa_catalog::{Command, NodeId};
+use stoa_catalog::NodeId;
+use stoa_catalog::internal::Proposal;
 
 pub use front::Consensus;
 pub use network::Transport;
@@ -47,7 +48,7 @@ pub use network::Transport;
 openraft::declare_raft_types!(
     /// The types of this use of Raft.
     pub(crate) Types:
-        D = Command,
+        D = Proposal,
         R = Reply,
         NodeId = u64,
         Node = BasicNode,

@@ -1,6 +1,6 @@
 //! The catalog as Raft's state machine, and its snapshots.
 //!
-//! A snapshot is the catalog in JSON, with a field for the tombstones that older releases ignore.
+//! A snapshot is the catalog in JSON, with fields for the supplement and the tombstones that older releases ignore.
 
 use std::io::Cursor;
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use openraft::{AnyError, EntryPayload, OptionalSend, RaftSnapshotBuilder, Snapsh
 use parking_lot::{Condvar, Mutex};
 use serde::{Deserialize, Serialize};
 use stoa_catalog::Catalog;
-use stoa_catalog::internal::Tombstones;
+use stoa_catalog::internal::{Metadata, Supplement, Tombstones};
 
 use super::journal::unreadable;
 use super::store::{Entry, Store, StoreError};
@@ -20,14 +20,18 @@ use super::{LogId, Reply, SnapshotMeta, StorageError, StoredMembership, Types};
 /// The catalog for all readers on the node.
 #[derive(Default)]
 pub(super) struct Published {
-    catalog: Mutex<Arc<Catalog>>,
+    metadata: Mutex<Metadata>,
     tombstones: Mutex<Arc<Tombstones>>,
     changed: Condvar,
 }
 
 impl Published {
     pub fn catalog(&self) -> Arc<Catalog> {
-        self.catalog.lock().clone()
+        self.metadata.lock().catalog.clone()
+    }
+
+    pub fn metadata(&self) -> Metadata {
+        self.metadata.lock().clone()
     }
 
     pub fn tombstones(&self) -> Arc<Tombstones> {
@@ -36,8 +40,8 @@ impl Published {
 
     /// Waits until the catalog is of another version, at most so long.
     pub fn wait_for_change(&self, version: u64, limit: Duration) {
-        let same = |catalog: &mut Arc<Catalog>| catalog.version == version;
-        self.changed.wait_while_for(&mut self.catalog.lock(), same, limit);
+        let same = |metadata: &mut Metadata| metadata.catalog.version == version;
+        self.changed.wait_while_for(&mut self.metadata.lock(), same, limit);
     }
 }
 
@@ -45,7 +49,7 @@ impl Published {
 #[derive(Clone)]
 pub(super) struct Machine {
     store: Arc<Store>,
-    catalog: Arc<Catalog>,
+    metadata: Metadata,
     tombstones: Arc<Tombstones>,
     applied: Option<LogId>,
     membership: StoredMembership,
@@ -58,7 +62,7 @@ impl Machine {
         let published = Arc::default();
         let mut machine = Machine {
             store,
-            catalog: Arc::default(),
+            metadata: Metadata::default(),
             tombstones: Arc::default(),
             applied: None,
             membership: StoredMembership::default(),
@@ -75,9 +79,9 @@ impl Machine {
         self.published.clone()
     }
 
-    fn restore(&mut self, meta: &SnapshotMeta, (catalog, tombstones): (Catalog, Tombstones)) {
+    fn restore(&mut self, meta: &SnapshotMeta, (metadata, tombstones): (Metadata, Tombstones)) {
         self.tombstones = Arc::new(tombstones);
-        self.catalog = Arc::new(catalog);
+        self.metadata = metadata;
         self.applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
         self.publish();
@@ -85,7 +89,7 @@ impl Machine {
 
     fn publish(&self) {
         *self.published.tombstones.lock() = self.tombstones.clone();
-        *self.published.catalog.lock() = self.catalog.clone();
+        *self.published.metadata.lock() = self.metadata.clone();
         self.published.changed.notify_all();
     }
 }
@@ -95,6 +99,7 @@ impl Machine {
 struct State<'a> {
     #[serde(flatten)]
     catalog: &'a Catalog,
+    supplement: &'a Supplement,
     tombstones: &'a Tombstones,
 }
 
@@ -102,11 +107,14 @@ struct State<'a> {
 #[derive(Deserialize)]
 struct Extension {
     #[serde(default)]
+    supplement: Supplement,
+    #[serde(default)]
     tombstones: Tombstones,
 }
 
-fn decode(data: &[u8]) -> serde_json::Result<(Catalog, Tombstones)> {
-    Ok((serde_json::from_slice(data)?, serde_json::from_slice::<Extension>(data)?.tombstones))
+fn decode(data: &[u8]) -> serde_json::Result<(Metadata, Tombstones)> {
+    let Extension { supplement, tombstones } = serde_json::from_slice(data)?;
+    Ok((Metadata { catalog: Arc::new(serde_json::from_slice(data)?), supplement: Arc::new(supplement) }, tombstones))
 }
 
 fn unwritable(error: &StoreError) -> StorageError {
@@ -121,8 +129,9 @@ impl RaftSnapshotBuilder<Types> for Machine {
         let machine = self.clone();
         let kept = meta.clone();
         let build = move || {
-            let data = serde_json::to_vec(&State { catalog: &machine.catalog, tombstones: &machine.tombstones })
-                .map_err(StoreError::from)?;
+            let Metadata { catalog, supplement } = &machine.metadata;
+            let data =
+                serde_json::to_vec(&State { catalog, supplement, tombstones: &machine.tombstones }).map_err(StoreError::from)?;
             machine.store.set_snapshot(&kept, &data)?;
             Ok(data)
         };
@@ -150,8 +159,8 @@ impl RaftStateMachine<Types> for Machine {
             let mut reply = Reply::default();
             match entry.payload {
                 EntryPayload::Blank => {}
-                EntryPayload::Normal(command) => {
-                    let applied = self.tombstones.apply(Arc::make_mut(&mut self.catalog), &command);
+                EntryPayload::Normal(proposal) => {
+                    let applied = self.tombstones.apply(&mut self.metadata, &proposal);
                     reply.refused = applied.err().map(|error| error.to_string());
                 }
                 EntryPayload::Membership(membership) => {
@@ -198,9 +207,12 @@ mod tests {
     fn snapshots_are_read_with_and_without_tombstones() {
         let (mut catalog, mut tombstones) = (Catalog::default(), Tombstones::default());
         catalog.apply(&stoa_catalog::Command::AddLeaf { address: "a:1".into(), group: None }).unwrap();
-        assert_eq!(decode(&serde_json::to_vec(&catalog).unwrap()).unwrap().0, catalog);
+        assert_eq!(*decode(&serde_json::to_vec(&catalog).unwrap()).unwrap().0.catalog, catalog);
         tombstones.version = 7;
-        let read = decode(&serde_json::to_vec(&State { catalog: &catalog, tombstones: &tombstones }).unwrap()).unwrap();
-        assert_eq!((read.0, read.1.version), (catalog, 7));
+        let mut supplement = Supplement::default();
+        supplement.settings.insert("a".into(), "1".into());
+        let state = State { catalog: &catalog, supplement: &supplement, tombstones: &tombstones };
+        let read = decode(&serde_json::to_vec(&state).unwrap()).unwrap();
+        assert_eq!((&*read.0.catalog, &*read.0.supplement, read.1.version), (&catalog, &supplement, 7));
     }
 }

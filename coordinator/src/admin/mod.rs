@@ -37,6 +37,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
 use stoa_catalog::decisions::Watermarks;
+use stoa_catalog::internal::{Metadata, Proposal};
 use stoa_catalog::placement::PlacementKind;
 use stoa_catalog::{Catalog, CatalogError, Command, Database as CatalogDatabase, FeatureLevel, LeafState, NodeId, Partition};
 use stoa_engine::{Error, Result, SessionDefaults, TableLocks, count, is_temporary};
@@ -149,6 +150,11 @@ impl ClusterAdmin {
 
     pub(crate) fn catalog(&self) -> Arc<Catalog> {
         self.membership.catalog()
+    }
+
+    /// The catalog with its supplement.
+    pub(crate) fn metadata(&self) -> Metadata {
+        self.membership.metadata()
     }
 
     /// Waits until the catalog is of another version, at most so long.
@@ -356,6 +362,14 @@ impl ClusterAdmin {
         if !is_private {
             freshness::publish(self);
         }
+        Ok(())
+    }
+
+    /// As [`ClusterAdmin::change`], also for the supplement. `feature` names the change if the feature level is too low.
+    pub(crate) fn submit(&self, proposal: Proposal, feature: &str) -> Result<()> {
+        self.require_level(proposal.level(), feature)?;
+        self.membership.submit(proposal)?;
+        freshness::publish(self);
         Ok(())
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use stoa_catalog::internal::{Metadata, Proposal, Supplement, SupplementChange};
 use stoa_catalog::recovery::{Finding, recover_identified};
 use stoa_catalog::{Catalog, Command, FeatureLevel};
 use stoa_engine::{Error, Outcome, Result, count, text_table};
@@ -16,10 +17,14 @@ impl ClusterAdmin {
     /// Makes the catalog of what these leaves hold.
     pub(super) fn recover(&self, addresses: &[String]) -> Result<String> {
         let _changing = self.changing.lock();
-        let (catalog, findings) = self.recovered(addresses)?;
+        let (catalog, supplement, findings) = self.recovered(addresses)?;
         let (leaves, databases) = (catalog.leaves.len(), catalog.databases.len());
         let warnings = findings.iter().filter(|finding| matches!(finding.action, "WARNING" | "OFFLINE")).count();
-        self.membership.change(&Command::Recover(Box::new(catalog)))?;
+        let mut proposal = Proposal::Command(Command::Recover(Box::new(catalog)));
+        if supplement != Supplement::default() {
+            proposal = Proposal::Batch(vec![proposal, Proposal::Supplement(SupplementChange::Recover(Box::new(supplement)))]);
+        }
+        self.membership.submit(proposal)?;
         addresses.iter().try_for_each(|address| self.assign_id(address))?;
         self.order(addresses)?;
         let (databases, leaves) = (count(databases, "database"), count(leaves, "leaf"));
@@ -28,10 +33,10 @@ impl ClusterAdmin {
 
     /// What [`ClusterAdmin::recover`] would do.
     pub(super) fn explain_recover(&self, addresses: &[String]) -> Result<Outcome> {
-        table(&self.recovered(addresses)?.1)
+        table(&self.recovered(addresses)?.2)
     }
 
-    fn recovered(&self, addresses: &[String]) -> Result<(Catalog, Vec<Finding>)> {
+    fn recovered(&self, addresses: &[String]) -> Result<(Catalog, Supplement, Vec<Finding>)> {
         let current = self.catalog();
         check_empty(&current)?;
         let (mut held, mut nodes) = (BTreeMap::new(), BTreeMap::new());
@@ -52,7 +57,9 @@ impl ClusterAdmin {
         if catalog.cluster_id == 0 && catalog.feature_level >= FeatureLevel::V1 {
             catalog.cluster_id = new_cluster_id();
         }
-        Ok((catalog, findings))
+        let copies = held.values().filter_map(|held| Metadata::decode_copy(&held.catalog).ok());
+        let newest = copies.max_by_key(|copy| copy.catalog.version).unwrap_or_default();
+        Ok((catalog, Supplement::clone(&newest.supplement), findings))
     }
 }
 

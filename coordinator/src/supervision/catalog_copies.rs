@@ -2,11 +2,11 @@
 //!
 //! A leaf gets a delta from the last version that it accepted from this coordinator. Without one, or on request, it gets the whole catalog.
 
-use std::sync::Arc;
 use std::thread::JoinHandle;
 
 use parking_lot::Mutex;
-use stoa_catalog::{Catalog, CatalogDelta, FeatureLevel};
+use stoa_catalog::FeatureLevel;
+use stoa_catalog::internal::Metadata;
 use stoa_rpc::leaf::{CatalogReply, CatalogUpdate};
 use stoa_rpc::{Failure, FailureKind, Result};
 
@@ -17,20 +17,20 @@ use crate::cluster::Shared;
 pub(super) struct UpdateCache(Mutex<Option<CatalogUpdate>>);
 
 impl UpdateCache {
-    fn get(&self, old: Option<&Catalog>, new: &Catalog) -> Result<CatalogUpdate> {
-        let (mut last, base, version) = (self.0.lock(), old.map(|old| old.version), new.version);
+    fn get(&self, old: Option<&Metadata>, new: &Metadata) -> Result<CatalogUpdate> {
+        let (mut last, base, version) = (self.0.lock(), old.map(|old| old.catalog.version), new.catalog.version);
         if let Some(update) = last.as_ref().filter(|last| (last.base, last.version) == (base, version)) {
             return Ok(update.clone());
         }
-        let data = old.map_or_else(|| serde_json::to_vec(new), |old| serde_json::to_vec(&CatalogDelta::between(old, new)));
+        let data = new.encode_copy(old);
         let data = data.map_err(|error| Failure::new(FailureKind::Fatal, format!("cannot encode the catalog: {error}")))?;
-        Ok(last.insert(CatalogUpdate { cluster: new.cluster_id, base, version, data: data.into() }).clone())
+        Ok(last.insert(CatalogUpdate { cluster: new.catalog.cluster_id, base, version, data: data.into() }).clone())
     }
 }
 
 /// Sends the catalog to one leaf. Each of its threads returns the last catalog that the leaf accepted.
 #[derive(Default)]
-pub(super) struct CatalogSender(Option<JoinHandle<Option<Arc<Catalog>>>>);
+pub(super) struct CatalogSender(Option<JoinHandle<Option<Metadata>>>);
 
 impl CatalogSender {
     /// Starts an update if the leaf has reported another version than the current one, unless one is running.
@@ -51,13 +51,13 @@ impl CatalogSender {
     }
 }
 
-fn send(shared: &Shared, address: &str, accepted: &mut Option<Arc<Catalog>>) -> Result<()> {
+fn send(shared: &Shared, address: &str, accepted: &mut Option<Metadata>) -> Result<()> {
     let (admin, leaf) = (&shared.admin, shared.leaves.leaf(address)?);
     while admin.leads() {
-        let catalog = admin.catalog();
-        let update = admin.supervision().catalog_updates.get(accepted.as_deref(), &catalog)?;
+        let metadata = admin.metadata();
+        let update = admin.supervision().catalog_updates.get(accepted.as_ref(), &metadata)?;
         let is_done = match leaf.store_catalog(update)? {
-            CatalogReply::Stored => accepted.insert(catalog).version == admin.catalog().version,
+            CatalogReply::Stored => accepted.insert(metadata).catalog.version == admin.catalog().version,
             CatalogReply::NeedsFull => accepted.take().is_none(),
         };
         if is_done {
