@@ -147,7 +147,7 @@ def user_without(privileges: str) -> str:
 
 
 def matrix(server: Server, files: Path, is_cluster: bool) -> Iterator[str]:
-    """Runs all cases on a server. Only clusters have users and offline partitions."""
+    """Runs all cases on a server. Only clusters have offline partitions."""
     lines = Path(__file__).with_suffix(".txt").read_text().format(files=files).splitlines()
     cases = [Case(*(field.strip() for field in line.split("|"))) for line in lines if not line.startswith("#")]
     with server.connect("root") as admin:

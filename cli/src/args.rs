@@ -113,7 +113,7 @@ pub struct EngineArgs {
     #[cfg(feature = "cluster")]
     #[arg(long, global = true, env = "STOA_USER", default_value = "root")]
     pub user: String,
-    /// Password of the user; for `stoa serve`, the password that clients must supply
+    /// Password of the user; for `stoa serve`, the password of root, unless one is stored
     #[cfg(feature = "cluster")]
     #[arg(long, global = true, env = "STOA_PASSWORD", default_value = "", hide_default_value = true, hide_env_values = true)]
     pub password: String,

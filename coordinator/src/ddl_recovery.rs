@@ -11,7 +11,7 @@ use stoa_engine::internal::{is_running, purge_temporary};
 use stoa_engine::{Result, Store, repair_interrupted_ddl, roll_back_abandoned_ddl};
 use stoa_plan::names::internal::TemporaryOwner;
 
-use crate::access::CLUSTER;
+use crate::CLUSTER;
 use crate::admin::TableClass;
 use crate::admin::leader::knows_leader;
 use crate::cluster::{Cluster, Shared};

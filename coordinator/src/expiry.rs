@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use stoa_engine::{Expiry, RetryLimit};
 
-use crate::access::CLUSTER;
+use crate::CLUSTER;
 use crate::cluster::{Cluster, Shared};
 use crate::reconciliation::Reconciler;
 

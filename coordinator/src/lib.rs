@@ -5,7 +5,7 @@
 
 #![forbid(unsafe_code)]
 
-mod access;
+mod accounts;
 mod admin;
 pub mod cluster;
 mod ddl_recovery;
@@ -15,7 +15,6 @@ mod membership;
 mod mysql;
 mod observer;
 mod prepared;
-mod principal;
 mod processes;
 mod reconciliation;
 mod service;
@@ -24,6 +23,8 @@ mod supervision;
 mod ttl;
 mod verification;
 mod watermark_file;
+
+use stoa_engine::internal::INTERNAL_USER as CLUSTER;
 
 pub use admin::ClusterAdmin;
 pub use cluster::Cluster;

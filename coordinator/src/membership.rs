@@ -25,7 +25,7 @@ use stoa_rpc::replication::NodeInfo;
 use stoa_rpc::session::Cancelled;
 use stoa_rpc::{Failure, FailureKind, PeerPool};
 
-use crate::access::CLUSTER;
+use crate::CLUSTER;
 use crate::directory::CatalogDirectory;
 use crate::supervision::thread;
 
@@ -49,6 +49,7 @@ pub struct Membership {
     claims: claims::Claims,
     /// It has a catalog log on disk that it has not read yet. It already listens meanwhile.
     is_starting: AtomicBool,
+    pub(crate) accounts: crate::accounts::AccountCache,
     _lock: File,
 }
 
@@ -80,7 +81,8 @@ impl Membership {
         let directory = Arc::new(CatalogDirectory::default());
         peers.set_directory(directory.clone());
         let (claims, is_starting) = (claims::Claims::default(), AtomicBool::new(folder.join(NODE_FILE).exists()));
-        Ok(Membership { folder, directory, address, peers, options, consensus, claims, is_starting, _lock: lock })
+        let accounts = crate::accounts::AccountCache::default();
+        Ok(Membership { folder, directory, address, peers, options, consensus, claims, is_starting, accounts, _lock: lock })
     }
 
     /// Takes up the part that the coordinator has, if it has one; others reach it at `address` from now on.

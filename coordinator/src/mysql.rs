@@ -1,69 +1,59 @@
 //! A coordinator for clients of the MySQL protocol.
-//!
-//! The catalog has Argon2id hashes of passwords, which no proof of a client fits. So the first login of a user sends the password; its
-//! digest is kept in memory for as long as the user has that hash, and later logins prove the password by it.
 
-use std::collections::BTreeMap;
-
-use parking_lot::Mutex;
-use stoa_catalog::{Catalog, Privilege, Scope};
-use stoa_engine::internal::Account;
+use stoa_catalog::Catalog;
+use stoa_engine::internal::{Principal, Sessions};
 use stoa_engine::{Error, Session};
+use stoa_rpc::internal::ClientError;
 use stoa_rpc::session::Cancelled;
 use stoa_rpc::{MySqlClient, MySqlError, Result};
-use stoa_server::{Backend, BackendSession, Digest, ErrorCode, access_denied, error_of, sha1_digest, sha2_digest};
+use stoa_server::internal::{Passwords, audited, client_error, wrong_password};
+use stoa_server::{Backend, BackendSession, Digest, ErrorCode, access_denied, error_of};
 
-use crate::access;
+use crate::accounts::keeps_password;
 use crate::admin::freshness;
-use crate::principal::Principal;
 use crate::service::{ClientSession, Coordinator, DEFAULT_DATABASE};
+
+type Entered = std::result::Result<Box<dyn BackendSession>, ClientError>;
 
 /// Gives sessions of a coordinator to clients of the MySQL protocol.
 pub struct MySqlBackend {
     coordinator: Coordinator,
-    /// The password of clients on this machine as long as there are no users.
-    secret: String,
-    /// Of users that have logged in: the hash in the catalog, and the digest of that password.
-    digests: Mutex<BTreeMap<String, (String, [u8; 32])>>,
+    passwords: Passwords,
 }
 
 impl MySqlBackend {
     /// The sessions of a coordinator, in a cluster with this secret.
     #[must_use]
     pub fn new(coordinator: Coordinator, secret: &str) -> MySqlBackend {
-        MySqlBackend { coordinator, secret: secret.to_owned(), digests: Mutex::default() }
+        MySqlBackend { coordinator, passwords: Passwords::of_cluster(secret) }
+    }
+
+    fn let_in_when_current(&self, client: &MySqlClient) -> Entered {
+        let before = self.coordinator.catalog();
+        let is_provisional = self.coordinator.admit_login(&client.user).map_err(|failure| client_error(&failure))?;
+        let known = self.coordinator.catalog().version;
+        match self.let_in(client, &before, is_provisional) {
+            // The user, or the database, may have been made shortly before through another coordinator.
+            Err(_) if known > 0 && self.coordinator.catch_up(known) => self.let_in(client, &before, is_provisional),
+            done => done,
+        }
     }
 
     /// `before` is the catalog from before the login waited for a current one.
-    fn let_in(
-        &self,
-        client: &MySqlClient,
-        before: &Catalog,
-        is_provisional: bool,
-    ) -> std::result::Result<Box<dyn BackendSession>, MySqlError> {
-        let catalog = self.coordinator.catalog();
-        match &client.password {
-            _ if catalog.users.is_empty() => {
-                let right = client.password.as_ref().is_none_or(|password| *password == self.secret);
-                if !right || !client.from.is_loopback() {
-                    let why = "the cluster has no users yet: connect locally with the cluster secret as the password";
-                    return Err(access_denied(client, why));
-                }
-            }
-            // It was proved by the digest of the hash that the user had then.
-            None if before.user(&client.user).is_some() && access::keeps_password(before, &catalog, &client.user) => {}
-            None => return Err(access_denied(client, "")),
-            Some(password) => {
-                access::enter(&catalog, &client.user, password, false).map_err(|_| access_denied(client, ""))?;
-                if let Some(user) = catalog.user(&client.user) {
-                    let digest = (user.password_hash.clone(), sha2_digest(password.as_bytes()));
-                    self.digests.lock().insert(client.user.to_lowercase(), digest);
-                }
-            }
+    fn let_in(&self, client: &MySqlClient, before: &Catalog, is_provisional: bool) -> Entered {
+        let accounts = self.coordinator.accounts();
+        let is_right = self.passwords.accepts(&accounts, client);
+        if accounts.users.is_empty() && !(is_right && client.from.is_loopback()) {
+            let why = "the cluster has no users yet: connect locally with the cluster secret as the password";
+            return Err(access_denied(client, why).into());
         }
-        let principal = Principal::logged_in(&catalog, &client.user).provisional(is_provisional);
+        // A proof was checked against the digest of the hash that the user had then.
+        if !is_right || client.password.is_none() && !keeps_password(before, &self.coordinator.catalog(), &client.user) {
+            return Err(wrong_password(client));
+        }
+        let principal = Principal::logged_in(&accounts, &client.user).provisional(is_provisional);
         let session = open(&self.coordinator, principal, &client.user, &client.database)?;
-        session.session.activity().connect(&*session.cluster, client.connection, &client.user, client.from);
+        self.passwords.connect(&accounts, &session.session, client)?;
         Ok(Box::new(MySqlSession { session }))
     }
 }
@@ -88,30 +78,23 @@ impl Backend for MySqlBackend {
     }
 
     fn digest(&self, user: &str) -> Digest {
-        let catalog = self.coordinator.catalog();
-        if catalog.users.is_empty() {
-            let secret = self.secret.as_bytes();
-            return Digest::Either { sha1: sha1_digest(secret), sha2: Some(sha2_digest(secret)) };
-        }
-        let Some(user) = catalog.user(user) else { return Digest::Unknown };
-        let digests = self.digests.lock();
-        let known = digests.get(&user.name.to_lowercase()).filter(|(hash, _)| *hash == user.password_hash);
-        match (access::native_digest(&user.password_hash), known) {
-            (Some(sha1), known) => Digest::Either { sha1, sha2: known.map(|(_, digest)| *digest) },
-            (None, Some((_, digest))) => Digest::Sha2(*digest),
-            (None, None) => Digest::Unknown,
-        }
+        self.passwords.digest(&self.coordinator.accounts(), user)
+    }
+
+    fn old_digest(&self, user: &str) -> Option<[u8; 20]> {
+        self.passwords.old_digest(&self.coordinator.accounts(), user)
+    }
+
+    fn password_stamp(&self, user: &str) -> String {
+        self.passwords.stamp(&self.coordinator.accounts(), user)
     }
 
     fn enter(&self, client: &MySqlClient) -> std::result::Result<Box<dyn BackendSession>, MySqlError> {
-        let before = self.coordinator.catalog();
-        let is_provisional = self.coordinator.admit_login(&client.user).map_err(|failure| error_of(&failure))?;
-        let known = self.coordinator.catalog().version;
-        match self.let_in(client, &before, is_provisional) {
-            // The user, or the database, may have been made shortly before through another coordinator.
-            Err(_) if known > 0 && self.coordinator.catch_up(known) => self.let_in(client, &before, is_provisional),
-            done => done,
-        }
+        Ok(self.log_in(client)?)
+    }
+
+    fn log_in(&self, client: &MySqlClient) -> Entered {
+        audited(client, self.let_in_when_current(client))
     }
 }
 
@@ -129,8 +112,7 @@ impl BackendSession for MySqlSession {
     }
 
     fn may_kill(&self, user: &str) -> bool {
-        let auth = self.session.auth();
-        auth.check_login().is_ok() && user.eq_ignore_ascii_case(auth.user) || auth.may(Privilege::Cluster, &Scope::Everywhere)
+        Sessions::of(&*self.session.cluster).may_end(user)
     }
 
     fn admit(&self, cancelled: &Cancelled) -> Result<()> {

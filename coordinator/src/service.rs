@@ -1,10 +1,11 @@
 //! What a coordinator offers to clients: sessions on its databases.
 
+use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use stoa_catalog::{Catalog, FeatureLevel, Privilege};
-use stoa_engine::internal::Account;
+use stoa_engine::internal::{Account, Accounts, AuthContext, Caller, Principal, admit, log_login};
 use stoa_engine::{Error, Outcome, ReplaySafety, Session, Store, existing};
 use stoa_exec::{CancelToken, MetricsHistory, Progress};
 use stoa_plan::names::{TableName, qualified};
@@ -21,15 +22,12 @@ use stoa_rpc::session::{
 use stoa_rpc::{Failure, FailureKind, Result};
 use stoa_server::calls::{self, ClientLoad};
 
-use crate::access::{self, AuthContext};
 use crate::admin::freshness;
-use crate::admin::listings::visible_history;
 use crate::admin::probes::Majority;
 use crate::cluster::{Cluster, Shared, sessions};
 use crate::prepared::ClientStatement;
-use crate::principal::Principal;
 use crate::statements::Statements;
-use crate::{Membership, Processes};
+use crate::{Membership, Processes, accounts};
 
 /// The database of clients that name none.
 pub const DEFAULT_DATABASE: &str = "stoa";
@@ -56,9 +54,9 @@ impl Coordinator {
         Coordinator { shared, membership, statements }
     }
 
-    /// A user of another coordinator.
-    fn auth<'a>(&self, user: &'a str) -> AuthContext<'a> {
-        AuthContext { catalog: self.membership.catalog(), user, database: "", principal: None }
+    /// The accounts as this coordinator knows them.
+    pub(crate) fn accounts(&self) -> Arc<Accounts> {
+        accounts::current(&self.shared.admin).1
     }
 
     /// Takes no more statements: clients go to another coordinator.
@@ -139,28 +137,29 @@ impl Coordinator {
 
 impl CoordinatorService for Coordinator {
     fn enter(&self, login: &Login, knows_secret: bool) -> Result<Arc<dyn SessionService>> {
-        self.ready()?;
-        // Operators are refused too: a native client stays with the first coordinator that accepts it.
-        freshness::admit_login(&self.shared.admin)?;
-        let catalog = self.membership.catalog();
-        let session = match self.let_in(login, knows_secret, false) {
-            // Before there are users, clients without the secret cost no other node anything.
-            Err(failure) if !knows_secret && catalog.users.is_empty() => Err(failure),
-            // The user, or the database, may have been made shortly before through another coordinator.
-            Err(_) if self.shared.admin.catch_up(catalog.version) => self.let_in(login, knows_secret, false),
-            done => done,
-        };
-        Ok(Arc::new(session?))
+        self.log_in(login, knows_secret, false, Ipv4Addr::LOCALHOST.into())
     }
 
     fn enter_last_resort(&self, login: &Login, knows_secret: bool) -> Result<Arc<dyn SessionService>> {
+        self.log_in(login, knows_secret, true, Ipv4Addr::LOCALHOST.into())
+    }
+
+    fn log_in(&self, login: &Login, knows_secret: bool, is_last_resort: bool, from: IpAddr) -> Result<Arc<dyn SessionService>> {
         let user = if login.user.is_empty() { ROOT } else { &login.user };
-        let session = self.ready().and_then(|()| self.let_in(login, knows_secret, true))?;
-        if !freshness::is_operator(&self.catalog(), user) {
-            return Err(Failure::new(FailureKind::Retryable, "this coordinator accepts only users with the CLUSTER privilege"));
+        let session =
+            if is_last_resort { self.open_last_resort(login, user, knows_secret) } else { self.open(login, knows_secret) };
+        let has_password = !login.password.is_empty() || knows_secret;
+        let connect = |session: ClientSession| {
+            let admitted =
+                admit(&*session.cluster, session.session.activity(), &Caller { id: 0, user, host: from, has_password });
+            admitted.map(|()| session).map_err(Error::into_failure)
+        };
+        let session = session.and_then(connect);
+        // Otherwise this coordinator is unavailable, and the client tries another one.
+        if !session.as_ref().is_err_and(|failure| failure.kind == FailureKind::Retryable) {
+            log_login(user, from, "native", session.as_ref().err().map(|failure| failure.message.as_str()));
         }
-        self.admit_login(user)?;
-        Ok(Arc::new(ClientSession { is_last_resort: true, ..session }))
+        Ok(Arc::new(session?))
     }
 
     fn peer(&self) -> Arc<dyn PeerService> {
@@ -169,12 +168,35 @@ impl CoordinatorService for Coordinator {
 }
 
 impl Coordinator {
+    fn open(&self, login: &Login, knows_secret: bool) -> Result<ClientSession> {
+        self.ready()?;
+        // Operators are refused too: a native client stays with the first coordinator that accepts it.
+        freshness::admit_login(&self.shared.admin)?;
+        let catalog = self.membership.catalog();
+        match self.let_in(login, knows_secret, false) {
+            // Before there are users, clients without the secret cost no other node anything.
+            Err(failure) if !knows_secret && catalog.users.is_empty() => Err(failure),
+            // The user, or the database, may have been made shortly before through another coordinator.
+            Err(_) if self.shared.admin.catch_up(catalog.version) => self.let_in(login, knows_secret, false),
+            done => done,
+        }
+    }
+
+    fn open_last_resort(&self, login: &Login, user: &str, knows_secret: bool) -> Result<ClientSession> {
+        let session = self.ready().and_then(|()| self.let_in(login, knows_secret, true))?;
+        if !freshness::is_operator(&self.catalog(), user) {
+            return Err(Failure::new(FailureKind::Retryable, "this coordinator accepts only users with the CLUSTER privilege"));
+        }
+        self.admit_login(user)?;
+        Ok(ClientSession { is_last_resort: true, ..session })
+    }
+
     fn let_in(&self, login: &Login, knows_secret: bool, is_provisional: bool) -> Result<ClientSession> {
         let name = if login.database.is_empty() { DEFAULT_DATABASE } else { &login.database };
         let user = if login.user.is_empty() { ROOT } else { &login.user };
-        let catalog = self.membership.catalog();
-        access::enter(&catalog, user, &login.password, knows_secret).map_err(Error::into_failure)?;
-        let session = self.session(Principal::logged_in(&catalog, user).provisional(is_provisional), user, name)?;
+        let accounts = self.accounts();
+        accounts::check_password(&accounts, user, &login.password, knows_secret).map_err(Error::into_failure)?;
+        let session = self.session(Principal::logged_in(&accounts, user).provisional(is_provisional), user, name)?;
         if login.lost {
             session.session.mark_outcome_unknown();
         }
@@ -294,7 +316,7 @@ impl PeerService for Coordinator {
     }
 
     fn statements(&self, user: &str) -> Result<Vec<u8>> {
-        let ended = visible_history(&self.shared.history, &self.auth(user)).map_err(Error::into_failure)?;
+        let ended = self.shared.history.visible_to(&Cluster::for_peer(user, &self.shared).auth()).map_err(Error::into_failure)?;
         one_chunk(&ended)
     }
 
@@ -334,10 +356,6 @@ impl ClientSession {
 }
 
 impl SessionService for ClientSession {
-    fn connected(&self, from: std::net::IpAddr) {
-        self.session.activity().connect(&*self.cluster, 0, &self.user, from);
-    }
-
     fn execute(&self, sql: &str, answer: &mut dyn Answer, cancelled: &Cancelled) -> Result<()> {
         let _call = self.cluster.client_transactions().begin(answer.decisions()).map_err(Error::into_failure)?;
         let run = || calls::execute(&self.session, sql, answer, cancelled);

@@ -200,7 +200,7 @@ impl Supervisor {
         thread("stoa-expiry", move || crate::expiry::run(&expiry_shared, &expiry_ended))?;
         let (ttl_shared, ttl_ended) = (shared.clone(), ended.clone());
         thread("stoa-ttl", move || crate::ttl::run(&ttl_shared, &ttl_ended))?;
-        let (admin, cluster) = (shared.admin.clone(), crate::cluster::Cluster::named("", crate::access::CLUSTER, &shared));
+        let (admin, cluster) = (shared.admin.clone(), crate::cluster::Cluster::named("", crate::CLUSTER, &shared));
         let pipelines = stoa_engine::PipelineScheduler::start(Arc::new(cluster), move || admin.leads())?;
         thread("stoa-ddl-recovery", move || crate::ddl_recovery::run(&shared, &recovery_ended))?;
         Ok(Supervisor { ended, _pipelines: pipelines })

@@ -6,7 +6,7 @@ use stoa_catalog::Command;
 use stoa_engine::{RetryLimit, TtlTimer, ttl_warning};
 use stoa_exec::CancelToken;
 
-use crate::access::CLUSTER;
+use crate::CLUSTER;
 use crate::admin::{ClusterAdmin, TableClass};
 use crate::cluster::{Cluster, Shared};
 

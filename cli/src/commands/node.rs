@@ -210,6 +210,9 @@ pub(crate) fn coordinator_with_defaults(args: &CoordinatorArgs, further: &Furthe
     let _supervisor = supervise(args, further, &security, &shared)?;
     let observer = Observer::start(&shared)?;
     let slow = Duration::from_secs_f64(args.node.slow_query);
+    if !args.node.limits().insecure {
+        shared.history.sessions().require_remote_passwords();
+    }
     let service = Coordinator::new(shared, membership.clone(), processes.clone(), slow);
     let listener = serve_coordinator(&io, &args.node.listen, &security, args.node.limits(), Arc::new(service.clone()))?;
     let address = args.advertise.clone().unwrap_or_else(|| listener.address().to_string());

@@ -63,7 +63,7 @@ pub(super) fn run_then(args: &ServeArgs, further: &SessionDefaults, ready: &dyn 
     let backend = Arc::new(Directory::new(engine.store().clone(), password).with_files_below(&args.files));
     let limits = Limits { connections: args.connections, insecure: args.insecure };
     let server = Arc::new(Server::new(backend.clone(), connections.clone()).with_version_of(&defaults));
-    let guarded = !password.is_empty();
+    let guarded = guard(&backend, args, engine.store());
     let listener = serve_mysql(&io, &args.mysql_listen, &security, limits.clone(), guarded, server)?;
     let (_console_io, console, console_line) =
         console::serve(args.http.as_deref(), &security, &limits, guarded, backend.clone())?;
@@ -93,6 +93,17 @@ pub(super) fn run_then(args: &ServeArgs, further: &SessionDefaults, ready: &dyn 
     };
     wind_down(&listener, Duration::from_secs_f64(args.shutdown_timeout), &running, &cancel);
     writeln!(out, "the server is shutting down").map_err(Error::from)
+}
+
+/// Whether clients need a password. Users can change while the server runs, so each remote login is checked for one too.
+fn guard(backend: &Directory, args: &ServeArgs, store: &Embedded) -> bool {
+    if !args.insecure {
+        stoa_engine::Store::history(store).sessions().require_remote_passwords();
+    }
+    if !args.engine.password.is_empty() && backend.has_stored_password() {
+        tracing::warn!("root has a stored password, which replaces --password");
+    }
+    backend.is_guarded()
 }
 
 fn with_limits(store: Embedded, args: &ServeArgs) -> Embedded {

@@ -1,5 +1,6 @@
 //! Everything together: the engine in this process, the binary, clusters. One program, as each would carry the whole engine along.
 
+mod accounts;
 mod adaptive_joins;
 mod admin;
 mod alter;
@@ -30,6 +31,7 @@ mod coordinators;
 mod correlated;
 mod cut_off;
 mod ddl;
+mod deployments;
 mod detach;
 mod disk_reserve;
 mod durability;

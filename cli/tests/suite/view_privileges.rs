@@ -1,44 +1,41 @@
-//! Views that restrict the rows of a user, on every coordinator.
+//! Views that restrict the rows of a user, on a server and on every coordinator.
 
-use crate::nodes::{Cluster, text};
+use crate::deployments::{Deployment, create_user, on_both};
 
-/// The last line of the result, or the error.
-fn run(cluster: &Cluster, coordinator: usize, user: &str, sql: &str) -> Result<String, String> {
-    let sql = format!("/* dialect: mysql */ {sql}");
-    let mut command = cluster.command_at(&cluster.address(coordinator), &["sql", "--format", "csv", "-c", &sql]);
-    let output = command.env("STOA_USER", user).env("STOA_PASSWORD", "secret").output().unwrap();
-    let last = String::from_utf8_lossy(&output.stdout).lines().last().unwrap_or_default().to_owned();
-    if output.status.success() { Ok(last) } else { Err(text(&output)) }
-}
+on_both!(
+    views_keep_session_functions,
+    plans_and_counters_need_select_on_the_tables_of_a_view,
+    users_share_compiled_statements_but_not_privileges
+);
 
 /// A table with rows of the administrator `boss` and of `ada`, who has no privileges.
-fn cluster(coordinators: u32) -> Cluster {
-    let cluster = Cluster::with(coordinators, 1);
-    cluster.ok("CREATE TABLE t (owner TEXT, note TEXT); INSERT INTO t VALUES ('boss', 'private'), ('ada', 'own')");
-    cluster.ok("CREATE USER boss IDENTIFIED BY 'secret'");
-    run(&cluster, 0, "boss", "CREATE USER ada IDENTIFIED BY 'secret'").unwrap();
-    cluster
+fn set_up(deployment: &Deployment) {
+    deployment.set_up("CREATE TABLE t (owner TEXT, note TEXT); INSERT INTO t VALUES ('boss', 'private'), ('ada', 'own')");
+    deployment.ok("boss", &create_user("ada"));
 }
 
-#[test]
-fn forwarded_ddl_keeps_session_functions() {
-    let cluster = cluster(3);
-    for at in 0..3 {
-        stoa_testing::wait_until("the coordinator knows the users", || run(&cluster, at, "ada", "SELECT 1").is_ok());
-        let ok = |user: &str, sql: String| run(&cluster, at, user, &sql).unwrap();
-        ok("boss", format!("CREATE VIEW v{at} AS SELECT note, found_rows() AS n FROM t WHERE owner = user()"));
-        ok("boss", format!("GRANT SELECT ON v{at} TO ada"));
-        assert_eq!(["boss", "ada"].map(|user| ok(user, format!("SELECT note FROM v{at}"))), ["private", "own"]);
-        ok("boss", format!("SELECT * FROM t; CREATE TABLE c{at} AS SELECT * FROM v{at}"));
-        ok("boss", format!("SELECT * FROM t; ALTER TABLE c{at} ADD m INT DEFAULT (found_rows())"));
-        assert_eq!(ok("boss", format!("SELECT * FROM c{at}")), "private,2,2");
+/// On a cluster, the DDL of `ada` runs on a follower.
+fn views_keep_session_functions(deployment: &mut Deployment) {
+    set_up(deployment);
+    deployment.ok("boss", "GRANT ALL ON stoa.* TO ada");
+    for (creator, own) in [("boss", "private"), ("ada", "own")] {
+        let ok = |user: &str, sql: String| deployment.connect(user).ok(&sql);
+        ok(
+            creator,
+            format!(
+                "CREATE VIEW v{creator} AS SELECT note, found_rows() AS n FROM t WHERE owner = substring_index(user(), '@', 1)"
+            ),
+        );
+        assert_eq!(["boss", "ada"].map(|user| ok(user, format!("SELECT note FROM v{creator}"))), ["private", "own"]);
+        ok(creator, format!("SELECT * FROM t; CREATE TABLE c{creator} AS SELECT * FROM v{creator}"));
+        ok(creator, format!("SELECT * FROM t; ALTER TABLE c{creator} ADD m INT DEFAULT (found_rows())"));
+        assert_eq!(ok(creator, format!("SELECT * FROM c{creator}")), format!("{own} 2 2"));
     }
 }
 
-#[test]
-fn plans_and_counters_need_select_on_the_tables_of_a_view() {
-    let cluster = cluster(1);
-    let ok = |user: &str, sql: &str| run(&cluster, 0, user, sql).unwrap();
+fn plans_and_counters_need_select_on_the_tables_of_a_view(deployment: &mut Deployment) {
+    set_up(deployment);
+    let ok = |user: &str, sql: &str| deployment.ok(user, sql);
     ok(
         "boss",
         "CREATE VIEW v AS SELECT * FROM t WHERE owner = 'ada'; CREATE VIEW w AS SELECT * FROM v; CREATE TABLE mine (note TEXT)",
@@ -55,24 +52,23 @@ fn plans_and_counters_need_select_on_the_tables_of_a_view() {
         "EXPLAIN DELETE FROM mine WHERE note IN (SELECT note FROM w)",
     ];
     for sql in statements {
-        let error = run(&cluster, 0, "ada", sql).unwrap_err();
+        let error = deployment.run("ada", sql).unwrap_err();
         assert!(error.contains("may not use SELECT on stoa.t"), "{sql}: {error}");
     }
     // The history keeps only queries that take some time.
     ok("ada", "SELECT max(md5(concat(note, i))) FROM w, generate_series(1, 500000) g(i)");
     let history = "SELECT count(*), count(rows_read), count(blocks_skipped), count(profile) FROM information_schema.statements \
                    WHERE info LIKE '%md5%' AND info NOT LIKE '%statements%'";
-    assert_eq!(["ada", "boss"].map(|user| ok(user, history)), ["1,0,0,0", "1,1,1,1"]);
+    assert_eq!(["ada", "boss"].map(|user| ok(user, history)), ["1 0 0 0", "1 1 1 1"]);
     ok("boss", "GRANT SELECT ON t TO ada");
     for sql in statements {
         ok("ada", sql);
     }
 }
 
-#[test]
-fn users_share_compiled_statements_but_not_privileges() {
-    let cluster = cluster(1);
-    let ok = |user: &str, sql: &str| run(&cluster, 0, user, sql).unwrap();
+fn users_share_compiled_statements_but_not_privileges(deployment: &mut Deployment) {
+    set_up(deployment);
+    let ok = |user: &str, sql: &str| deployment.ok(user, sql);
     ok("boss", "CREATE SQL SECURITY INVOKER VIEW v AS SELECT * FROM t; GRANT SELECT ON v TO ada");
     for (sql, privileges) in [
         ("SELECT note FROM t WHERE owner = 'ada'", "SELECT"),
@@ -87,7 +83,7 @@ fn users_share_compiled_statements_but_not_privileges() {
             ok("ada", sql);
             ok("boss", &format!("REVOKE {missing} ON t FROM ada"));
             ok("boss", sql);
-            let error = run(&cluster, 0, "ada", sql).unwrap_err();
+            let error = deployment.run("ada", sql).unwrap_err();
             assert!(error.contains("may not use"), "{sql} without {missing}: {error}");
         }
         ok("boss", &format!("GRANT {0} ON t TO ada; REVOKE {0} ON t FROM ada", privileges.replace('|', ", ")));

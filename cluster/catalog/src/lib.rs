@@ -9,6 +9,7 @@
 
 #![forbid(unsafe_code)]
 
+mod accounts;
 mod command;
 mod coordinators;
 mod database_names;
@@ -32,9 +33,10 @@ mod users;
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use stoa_admin::ResourcePools;
+use stoa_admin::{PoolCommand, ResourcePools};
 use stoa_columnstore::TableDef;
 
+use crate::accounts::AccountChange;
 use crate::placement::{Copies, PlacementKind};
 
 pub use command::{CatalogError, Command};
@@ -50,6 +52,9 @@ pub use users::{Grants, Privilege, Scope, User};
 /// Items for the other crates of the workspace. They are not part of the Rust API.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::accounts::{
+        AccountChange, AccountDetails, AccountExport, Accounts, Details, ObjectChange, Objects, Permit, Right, followed_column,
+    };
     pub use crate::decisions::latency::{Latencies, SLOW_LEAF_LATENCY, Signal};
     pub use crate::supplement::{Metadata, Proposal, Supplement, SupplementChange, apply};
     pub use crate::tombstones::{Tombstones, has_successor};
@@ -254,12 +259,15 @@ impl Catalog {
             Command::AddCoordinator { address } => self.add_coordinator(address)?,
             Command::RemoveCoordinator { address } => self.remove_coordinator(address)?,
             Command::SetPartitions(changes) => self.atomically(|next| next.set_partitions(changes))?,
-            Command::CreateUser { name, password_hash } => self.create_user(name, password_hash)?,
-            Command::SetPassword { name, password_hash } => self.set_password(name, password_hash)?,
-            Command::ResourcePool(command) => self.change_pools(command)?,
-            Command::DropUser(name) => self.drop_user(name)?,
-            Command::Grant { user, privileges, scope } => self.grant(user, privileges, scope)?,
-            Command::Revoke { user, privileges, scope } => self.revoke(user, privileges, scope)?,
+            Command::CreateUser { .. }
+            | Command::SetPassword { .. }
+            | Command::DropUser(_)
+            | Command::Grant { .. }
+            | Command::Revoke { .. }
+            | Command::ResourcePool(PoolCommand::Assign { .. }) => {
+                self.change_accounts(&mut BTreeMap::new(), AccountChange::of_command(command).as_slice())?;
+            }
+            Command::ResourcePool(command) => self.resource_pools.apply(command).map(drop).map_err(CatalogError::Refused)?,
             Command::TakeOut { address, state } => self.take_out(address, *state)?,
             Command::BeginTerm { database, partition, term } => self.begin_term(database, *partition, *term)?,
             Command::Split { database, change } => self.change_split(database, change)?,

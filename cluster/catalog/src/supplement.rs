@@ -12,6 +12,8 @@ use serde::de::value::EnumAccessDeserializer;
 use serde::de::{DeserializeSeed, EnumAccess, IntoDeserializer, VariantAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::accounts::{AccountChange, AccountDetails, ObjectChange};
+use crate::users::key;
 use crate::{Applied, Catalog, CatalogDelta, Command, FeatureLevel};
 
 /// Metadata beside the catalog.
@@ -20,6 +22,8 @@ use crate::{Applied, Catalog, CatalogDelta, Command, FeatureLevel};
 pub struct Supplement {
     /// The values of SET GLOBAL and SET PERSIST by name, which the catalog does not interpret.
     pub settings: BTreeMap<String, String>,
+    /// The roles, and what [`crate::User`] has no field for.
+    pub accounts: AccountDetails,
 }
 
 /// A change of the [`Supplement`].
@@ -27,13 +31,15 @@ pub struct Supplement {
 pub enum SupplementChange {
     /// Sets global settings; `None` removes one.
     Settings(BTreeMap<String, Option<String>>),
+    /// Changes accounts, also in the catalog.
+    Accounts(Vec<AccountChange>),
     /// Follows [`Command::Recover`] with the supplement of the recovered catalog.
     Recover(Box<Supplement>),
 }
 
 impl Supplement {
     /// May leave both half changed if it fails.
-    fn change(&mut self, _catalog: &mut Catalog, change: &SupplementChange) -> Applied {
+    fn change(&mut self, catalog: &mut Catalog, change: &SupplementChange) -> Applied {
         match change {
             SupplementChange::Settings(values) => {
                 for (name, value) in values {
@@ -43,13 +49,25 @@ impl Supplement {
                     };
                 }
             }
-            SupplementChange::Recover(recovered) => self.settings.extend(recovered.settings.clone()),
+            SupplementChange::Accounts(changes) => catalog.change_accounts(&mut self.accounts, changes)?,
+            SupplementChange::Recover(recovered) => {
+                self.settings.extend(recovered.settings.clone());
+                self.accounts.extend(recovered.accounts.clone());
+                // A user that only the new coordinator knows takes precedence over a role of its name.
+                self.accounts.retain(|name, details| details.role.is_none() || !catalog.users.contains_key(name));
+            }
         }
         Ok(())
     }
 
     /// Follows or refuses a command other than a batch, before the catalog applies it. Undone if the catalog refuses it.
-    fn follow(&mut self, _before: &Catalog, _command: &Command) -> Applied {
+    fn follow(&mut self, before: &Catalog, command: &Command) -> Applied {
+        if let Command::DropUser(name) = command {
+            self.accounts.remove(&key(name));
+        }
+        if !self.accounts.is_empty() {
+            ObjectChange::of_command(before, command).iter().for_each(|change| change.apply_to(&mut self.accounts));
+        }
         Ok(())
     }
 

@@ -6,16 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
-use stoa_admin::PoolCommand;
 use stoa_columnstore::DroppedName;
 
-use super::{Catalog, CatalogError, missing};
-
-/// Most bytes in a name of a user.
-const MAX_NAME: usize = 128;
+use crate::accounts::{AccountChange, AccountDetails, Accounts, ObjectChange};
+use crate::{Applied, Catalog};
 
 /// A name as it is compared.
-fn key(name: &str) -> String {
+pub(crate) fn key(name: &str) -> String {
     name.to_lowercase()
 }
 
@@ -127,7 +124,7 @@ pub struct Grants {
 
 impl Grants {
     /// The privileges granted on exactly this scope, to change them.
-    fn on(&mut self, scope: &Scope) -> &mut BTreeSet<Privilege> {
+    pub(crate) fn on(&mut self, scope: &Scope) -> &mut BTreeSet<Privilege> {
         match scope {
             Scope::Everywhere => &mut self.everywhere,
             Scope::Database(database) => self.databases.entry(key(database)).or_default(),
@@ -136,7 +133,7 @@ impl Grants {
     }
 
     /// Forgets scopes on which nothing is granted.
-    fn tidy(&mut self) {
+    pub(crate) fn tidy(&mut self) {
         self.databases.retain(|_, privileges| !privileges.is_empty());
         self.tables.values_mut().for_each(|tables| tables.retain(|_, privileges| !privileges.is_empty()));
         self.tables.retain(|_, tables| !tables.is_empty());
@@ -173,11 +170,7 @@ impl Grants {
     /// Everything granted outside the recycle bin, as (scope, privileges).
     #[must_use]
     pub fn list(&self) -> Vec<(Scope, BTreeSet<Privilege>)> {
-        let mut all = vec![(Scope::Everywhere, self.everywhere.clone())];
-        all.extend(self.databases.iter().map(|(name, set)| (Scope::Database(name.clone()), set.clone())));
-        for (database, tables) in &self.tables {
-            all.extend(tables.iter().map(|(table, set)| (Scope::Table(database.clone(), table.clone()), set.clone())));
-        }
+        let mut all = self.stored();
         all.retain(|(scope, _)| match scope {
             Scope::Everywhere => true,
             Scope::Database(database) => is_live(database),
@@ -186,9 +179,38 @@ impl Grants {
         all.retain(|(_, privileges)| !privileges.is_empty());
         all
     }
+
+    /// The same, including the recycle bin.
+    pub(crate) fn stored(&self) -> Vec<(Scope, BTreeSet<Privilege>)> {
+        let mut all = vec![(Scope::Everywhere, self.everywhere.clone())];
+        all.extend(self.databases.iter().map(|(name, set)| (Scope::Database(name.clone()), set.clone())));
+        for (database, tables) in &self.tables {
+            all.extend(tables.iter().map(|(table, set)| (Scope::Table(database.clone(), table.clone()), set.clone())));
+        }
+        all
+    }
+
+    /// Moves or removes the privileges on an object.
+    pub(crate) fn follow(&mut self, change: &ObjectChange<'_>) {
+        match change {
+            ObjectChange::Database { from, to } => {
+                let (on_database, on_tables) = (self.databases.remove(from), self.tables.remove(from));
+                self.databases.extend(to.clone().zip(on_database));
+                self.tables.extend(to.clone().zip(on_tables));
+            }
+            ObjectChange::Relation { from: (database, table), to } => {
+                let Some(granted) = self.tables.get_mut(database).and_then(|tables| tables.remove(table)) else { return };
+                if let Some((database, table)) = to.clone() {
+                    self.tables.entry(database).or_default().insert(table, granted);
+                }
+                self.tidy();
+            }
+            ObjectChange::Columns { .. } => {}
+        }
+    }
 }
 
-fn is_live(name: &str) -> bool {
+pub(crate) fn is_live(name: &str) -> bool {
     DroppedName::decode(name).is_none()
 }
 
@@ -212,8 +234,6 @@ impl fmt::Debug for User {
     }
 }
 
-type Result = std::result::Result<(), CatalogError>;
-
 impl Catalog {
     /// A user, by its name without regard to case.
     #[must_use]
@@ -227,135 +247,34 @@ impl Catalog {
         self.user(user).is_some_and(|user| user.grants.allow(privilege, scope))
     }
 
-    pub(super) fn create_user(&mut self, name: &str, password_hash: &str) -> Result {
-        if name.trim().is_empty() || name.len() > MAX_NAME || name.contains(char::is_control) {
-            let shown: String = name.chars().take(40).collect();
-            return Err(CatalogError::Refused(format!("invalid user name {shown:?}")));
-        }
-        if self.user(name).is_some() {
-            return Err(CatalogError::Exists { kind: "user", name: name.to_owned() });
-        }
-        let mut grants = Grants::default();
-        if self.users.is_empty() {
-            grants.everywhere = Privilege::all_on(&Scope::Everywhere);
-        }
-        let user = User { name: name.to_owned(), password_hash: password_hash.to_owned(), grants, created: self.version + 1 };
-        self.users.insert(key(name), user);
+    /// Changes the users, and the details that the supplement has for them. All or nothing.
+    pub(crate) fn change_accounts(&mut self, details: &mut AccountDetails, changes: &[AccountChange]) -> Applied {
+        let accounts = Accounts { users: self.users.clone(), details: details.clone() };
+        let (accounts, pools) = accounts.changed(self.resource_pools.clone(), changes, self, self.version + 1)?;
+        (self.users, *details, self.resource_pools) = (accounts.users, accounts.details, pools);
         Ok(())
     }
 
-    pub(super) fn set_password(&mut self, name: &str, password_hash: &str) -> Result {
-        self.user_mut(name)?.password_hash = password_hash.to_owned();
-        Ok(())
-    }
-
-    pub(super) fn drop_user(&mut self, name: &str) -> Result {
-        self.user_mut(name)?;
-        self.check_administered(name, |other| other != key(name), self.users.len() > 1)?;
-        self.resource_pools.users.remove(&key(name));
-        self.users.remove(&key(name));
-        Ok(())
-    }
-
-    pub(super) fn change_pools(&mut self, command: &PoolCommand) -> Result {
-        if let PoolCommand::Assign { user, .. } = command {
-            self.user_mut(user)?;
-        }
-        self.resource_pools.apply(command).map(drop).map_err(CatalogError::Refused)
-    }
-
-    pub(super) fn grant(&mut self, user: &str, privileges: &BTreeSet<Privilege>, scope: &Scope) -> Result {
-        self.check_scope(scope)?;
-        if let Some(global) = privileges.iter().find(|privilege| privilege.is_global() && *scope != Scope::Everywhere) {
-            return Err(CatalogError::Refused(format!("{global} cannot be granted on {scope}: grant it on *.*")));
-        }
-        let grants = &mut self.user_mut(user)?.grants;
-        grants.on(scope).extend(privileges);
-        grants.tidy();
-        Ok(())
-    }
-
-    pub(super) fn revoke(&mut self, user: &str, privileges: &BTreeSet<Privilege>, scope: &Scope) -> Result {
-        let mut grants = self.user_mut(user)?.grants.clone();
-        let granted = grants.on(scope);
-        let before = granted.len();
-        granted.retain(|privilege| !privileges.contains(privilege));
-        if granted.len() == before {
-            let names: Vec<String> = privileges.iter().map(ToString::to_string).collect();
-            let wider = privileges.iter().any(|privilege| grants.allow(*privilege, scope));
-            let hint = if wider { "; it was granted on a wider scope: revoke it there" } else { "" };
-            let what = format!("user '{user}' was not granted {} on {scope}{hint}", names.join(", "));
-            return Err(CatalogError::Refused(what));
-        }
-        if *scope == Scope::Everywhere && privileges.contains(&Privilege::Cluster) {
-            self.check_administered(user, |other| other != key(user), true)?;
-        }
-        grants.tidy();
-        self.user_mut(user)?.grants = grants;
-        Ok(())
+    fn follow(&mut self, change: &ObjectChange<'_>) {
+        self.users.values_mut().for_each(|user| user.grants.follow(change));
     }
 
     /// Grants on a database, or on one table or view of it, go with it: what comes under that name later does not inherit them.
     pub(super) fn forget_grants(&mut self, database: &str, table: Option<&str>) {
-        let database = &self.sql_name(database).to_owned();
-        for user in self.users.values_mut() {
-            let grants = &mut user.grants;
-            match table {
-                Some(table) => {
-                    grants.tables.get_mut(&key(database)).map(|tables| tables.remove(&key(table)));
-                }
-                None => {
-                    grants.tables.remove(&key(database));
-                    grants.databases.remove(&key(database));
-                }
-            }
-            grants.tidy();
-        }
+        let database = key(self.sql_name(database));
+        self.follow(&match table {
+            Some(table) => ObjectChange::Relation { from: (database, key(table)), to: None },
+            None => ObjectChange::Database { from: database, to: None },
+        });
     }
 
     /// Grants on a table stay with it when it gets another name.
     pub(super) fn rename_in_grants(&mut self, database: &str, from: &str, to: &str) {
-        let database = &self.sql_name(database).to_owned();
-        for user in self.users.values_mut() {
-            let Some(tables) = user.grants.tables.get_mut(&key(database)) else { continue };
-            if let Some(granted) = tables.remove(&key(from)) {
-                tables.insert(key(to), granted);
-            }
-        }
+        let database = key(self.sql_name(database));
+        self.follow(&ObjectChange::Relation { from: (database.clone(), key(from)), to: Some((database, key(to))) });
     }
 
     pub(super) fn rename_database_in_grants(&mut self, from: &str, to: &str) {
-        for User { grants, .. } in self.users.values_mut() {
-            let (on_database, on_tables) = (grants.databases.remove(&key(from)), grants.tables.remove(&key(from)));
-            grants.databases.extend(on_database.map(|granted| (key(to), granted)));
-            grants.tables.extend(on_tables.map(|granted| (key(to), granted)));
-        }
-    }
-
-    fn user_mut(&mut self, name: &str) -> std::result::Result<&mut User, CatalogError> {
-        self.users.get_mut(&key(name)).ok_or_else(|| missing("user", name))
-    }
-
-    /// Refuses a scope that does not exist.
-    fn check_scope(&self, scope: &Scope) -> Result {
-        match scope {
-            Scope::Everywhere => Ok(()),
-            Scope::Database(database) => self.resolve(database).map(drop),
-            Scope::Table(database, table) => {
-                let of = self.resolve(database)?;
-                let found = of.tables.contains_key(&key(table)) || of.views.contains_key(&key(table));
-                if found { Ok(()) } else { Err(missing("table or view", table)) }
-            }
-        }
-    }
-
-    /// Refuses a change after which none of the users that `stay` may administer the cluster, if `needed`.
-    fn check_administered(&self, last: &str, stay: impl Fn(&str) -> bool, needed: bool) -> Result {
-        let administers = |(name, user): (&String, &User)| stay(name) && user.grants.everywhere.contains(&Privilege::Cluster);
-        if !needed || self.users.iter().any(administers) {
-            return Ok(());
-        }
-        let what = format!("user '{last}' is the last cluster administrator: GRANT CLUSTER ON *.* to another user first");
-        Err(CatalogError::Refused(what))
+        self.follow(&ObjectChange::Database { from: key(from), to: Some(key(to)) });
     }
 }

@@ -1,13 +1,13 @@
 //! Administrative commands: the one place that runs them, whether they came as SQL, by RPC or from the command line.
 
-use stoa_admin::AdminCommand;
-use stoa_catalog::Job;
-use stoa_engine::internal::{KillScope, Sessions};
-use stoa_engine::{Origin, Outcome, Result, drop_database, manage_backups};
+use stoa_admin::{AdminCommand, PoolCommand};
+use stoa_catalog::{Command, Job};
+use stoa_engine::internal::{AuthContext, KillScope, Sessions, run_account_statement};
+use stoa_engine::{Error, Origin, Outcome, Result, drop_database, manage_backups};
 use stoa_exec::CancelToken;
+use stoa_sql::internal::AccountStatement;
 
 use super::ClusterAdmin;
-use crate::access::AuthContext;
 use crate::cluster::{Cluster, Shared, backup};
 
 /// A name that was given, or else the one of the session.
@@ -29,6 +29,13 @@ fn rebalance(full: bool) -> Job {
 }
 
 impl ClusterAdmin {
+    /// Changes the resource pools.
+    fn manage_pools(&self, command: &PoolCommand) -> Result<String> {
+        let message = self.catalog().resource_pools.clone().apply(command).map_err(Error::Invalid)?;
+        self.change(&Command::ResourcePool(command.clone()))?;
+        Ok(message)
+    }
+
     /// Runs a command for a user's session.
     pub(crate) fn administer(
         &self,
@@ -38,7 +45,8 @@ impl ClusterAdmin {
         cancel: &CancelToken,
     ) -> Result<Outcome> {
         let own = auth.database;
-        let store = || Cluster::named(own, auth.user, shared);
+        let on = |database| Cluster::named(database, auth.user, shared).with_principal(auth.principal.clone());
+        let store = || on(own);
         let restore = |old: &str, new: &str, from: Origin<'_>| self.restore(or(old, own), or(new, or(old, own)), from, cancel);
         let done = match command {
             AdminCommand::CreateDatabase { name, if_not_exists: true, .. }
@@ -57,7 +65,7 @@ impl ClusterAdmin {
             AdminCommand::DropDatabase { name, if_exists: true } if self.catalog().resolve(name).is_err() => {
                 format!("database {name} does not exist, skipping")
             }
-            AdminCommand::DropDatabase { name, .. } => drop_database(&Cluster::named(name, auth.user, shared), name)?,
+            AdminCommand::DropDatabase { name, .. } => drop_database(&on(name), name)?,
             AdminCommand::AddLeaf { address, group } => self.add_leaf(shared, address, (*group > 0).then_some(*group))?,
             AdminCommand::RemoveLeaf { address, force } => self.remove_leaf(address, *force, cancel)?,
             AdminCommand::AttachLeaf { address } => self.attach_leaf(shared, one(address))?,
@@ -76,7 +84,9 @@ impl ClusterAdmin {
             AdminCommand::Backup { database, to, incremental } => backup(shared, or(database, own), to, !incremental, cancel)?,
             AdminCommand::Restore { database, new_name, from } => restore(database, new_name, latest(from))?,
             AdminCommand::Backups(command) => return manage_backups(command, cancel, &restore),
-            AdminCommand::User(command) => return self.manage_users(command, None, auth),
+            AdminCommand::User(command) => {
+                return run_account_statement(&store(), &AccountStatement::of_command(command), false, cancel);
+            }
             AdminCommand::ResourcePool(command) => self.manage_pools(command)?,
             AdminCommand::ResourcePools => return stoa_engine::show_resource_pools(&self.catalog().resource_pools),
             AdminCommand::ClearOrphans => return self.clear_orphans(false),
@@ -93,7 +103,7 @@ impl ClusterAdmin {
             AdminCommand::Partitions { database } => return self.show_partitions(or(database, own)),
             AdminCommand::ClusterStatus => return self.show_cluster_status(),
             AdminCommand::ClusterNodes => return self.show_cluster_nodes(),
-            AdminCommand::ProcessList => return Sessions::of(&store()).show(&auth.catalog.resource_pools),
+            AdminCommand::ProcessList => return Sessions::of(&store()).show(&self.catalog().resource_pools),
         };
         if self.leads() {
             super::freshness::publish(self);

@@ -257,7 +257,7 @@ pub(crate) fn admit_diagnosis(admin: &ClusterAdmin, user: &str) -> Result<bool> 
     let began = Instant::now();
     let Some(doubt) = wait(admin, |doubt| doubt.age().max(began.elapsed()) >= LEASE)? else { return Ok(false) };
     match newer_catalog(admin) {
-        Some(newer) if !is_operator(&newer, user) || !crate::access::keeps_password(&catalog, &newer, user) => {
+        Some(newer) if !is_operator(&newer, user) || !crate::accounts::keeps_password(&catalog, &newer, user) => {
             Err(doubt.failure())
         }
         _ => Ok(true),

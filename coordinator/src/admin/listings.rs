@@ -1,9 +1,8 @@
 //! What other nodes have for tables of `information_schema`. Nodes that do not answer, or are of a version without these calls, are left out:
 //! lists of what happens are worth having without them.
 
-use arrow::array::RecordBatch;
-use stoa_catalog::{LeafState, NodeId, Privilege, Scope};
-use stoa_engine::internal::Account;
+use stoa_catalog::{LeafState, NodeId};
+use stoa_engine::internal::AuthContext;
 use stoa_engine::{History, NodeRows, PipelineStatus, Result};
 use stoa_exec::MetricsHistory;
 use stoa_rpc::ipc::read_chunk;
@@ -11,7 +10,6 @@ use stoa_rpc::peer::PeerService;
 
 use super::ClusterAdmin;
 use super::processes::REPLY_LIMIT;
-use crate::access::AuthContext;
 
 /// Rows as they came; nothing if they are damaged.
 fn node(address: String, chunk: Vec<u8>) -> Option<NodeRows> {
@@ -22,7 +20,7 @@ fn node(address: String, chunk: Vec<u8>) -> Option<NodeRows> {
 impl ClusterAdmin {
     /// The statements that ended last on every coordinator, as far as a user may see them.
     pub(crate) fn ended_statements(&self, history: &History, auth: &AuthContext<'_>) -> Result<Vec<NodeRows>> {
-        let own = NodeRows { address: self.membership.address().to_owned(), rows: visible_history(history, auth)? };
+        let own = NodeRows { address: self.membership.address().to_owned(), rows: history.visible_to(auth)? };
         let user = auth.user.to_owned();
         Ok(self.with_peers(own, move |peer| peer.statements(&user)))
     }
@@ -56,10 +54,4 @@ impl ClusterAdmin {
         let asked = self.ask_peers(others, REPLY_LIMIT, question);
         std::iter::once(own).chain(asked.into_iter().filter_map(|(address, reply)| node(address, reply?))).collect()
     }
-}
-
-/// The statements of this coordinator that a user may see.
-pub(crate) fn visible_history(history: &History, auth: &AuthContext<'_>) -> Result<RecordBatch> {
-    let (user, all) = (auth.user.to_lowercase(), auth.may(Privilege::Cluster, &Scope::Everywhere));
-    history.listing_for(&|owner| all || owner.to_lowercase() == user, all)
 }

@@ -27,7 +27,6 @@ pub(crate) mod stale_reference;
 mod steps;
 mod table_index;
 pub(crate) mod table_locks;
-pub(crate) mod users;
 mod warnings;
 
 use std::collections::{HashMap, HashSet};

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use stoa_catalog::{Catalog, Leaf, LeafState, NodeId, Partition, Scope, ranges};
-use stoa_engine::internal::Account;
+use stoa_engine::internal::{Account, AuthContext};
 use stoa_engine::{Outcome, Result, text_table};
 use stoa_rpc::leaf::REFERENCE;
 use stoa_rpc::peer::PeerStatus;
@@ -12,7 +12,6 @@ use stoa_rpc::replication::{CopyReport, CopyRole, Report, orphan_database};
 
 use super::probes::{Majority, Probe};
 use super::{ClusterAdmin, invalid};
-use crate::access::AuthContext;
 use crate::observer::{FAILED_DISK, clock, room};
 
 const NO_MAJORITY: &str = "no majority of the coordinators is reachable: the catalog is read-only, but queries still run";

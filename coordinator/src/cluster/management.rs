@@ -6,17 +6,17 @@ use std::time::Duration;
 
 use stoa_admin::internal::BarrierRequest;
 use stoa_admin::{LockStep, TableLock};
+use stoa_catalog::internal::AccountChange;
 use stoa_catalog::{FeatureLevel, Privilege, Scope};
-use stoa_columnstore::{Definer, PipelineDef};
-use stoa_engine::internal::{Account, Coordinators};
-use stoa_engine::{ClusterStore, Error, Outcome, PipelineAccess, Result, RetryLimit, SequenceAccess, Store, count};
+use stoa_columnstore::Definer;
+use stoa_engine::internal::{Account, AuthContext, Coordinators, definer_store};
+use stoa_engine::{ClusterStore, Error, Outcome, Result, RetryLimit, Store, count};
 use stoa_exec::CancelToken;
 use stoa_plan::Query;
 use stoa_rpc::peer::ForLeader;
 use stoa_sql::{PipelineStatement, SessionNames, Statement};
 
 use super::{Cluster, in_parallel, routing};
-use crate::principal::Principal;
 
 /// How long a statement waits for restarting leaves before the coordinator reads its files.
 const FILES_WAIT: Duration = Duration::from_secs(3);
@@ -38,6 +38,18 @@ impl Cluster {
 }
 
 impl ClusterStore for Cluster {
+    fn auth_context(&self) -> Option<AuthContext<'_>> {
+        Some(self.auth())
+    }
+
+    fn change_accounts(&self, changes: Vec<AccountChange>) -> Result<()> {
+        crate::accounts::change(&self.shared.admin, changes)
+    }
+
+    fn check_account_details(&self) -> Result<()> {
+        crate::accounts::check_details(&self.shared.admin)
+    }
+
     fn session(&self) -> SessionNames {
         SessionNames { user: Some(self.user.clone()), database: Some(self.database.clone()), ..SessionNames::default() }
     }
@@ -75,10 +87,13 @@ impl ClusterStore for Cluster {
     }
 
     fn check(&self, statement: &Statement) -> Result<()> {
-        let auth = self.auth();
-        auth.requirements().check_statement(statement)?;
+        self.auth().requirements().check_statement(statement)?;
         if matches!(statement, Statement::Pipeline(pipeline) if matches!(**pipeline, PipelineStatement::Create { .. })) {
-            auth.catalog.require(FeatureLevel::V1, "CREATE PIPELINE").map_err(|error| Error::Invalid(error.to_string()))?;
+            self.shared
+                .admin
+                .catalog()
+                .require(FeatureLevel::V1, "CREATE PIPELINE")
+                .map_err(|error| Error::Invalid(error.to_string()))?;
         }
         Ok(())
     }
@@ -87,41 +102,18 @@ impl ClusterStore for Cluster {
         self.auth().check_table(Privilege::Select, name)
     }
 
-    fn check_insert(&self, table: &str) -> Result<()> {
-        self.auth().check_table(Privilege::Insert, table)
-    }
-
     fn check_ttl(&self, table: &str) -> Result<()> {
         self.auth().check_table(Privilege::Delete, table)?;
         self.shared.admin.catalog().require(FeatureLevel::V1, "TTL").map_err(|error| Error::Invalid(error.to_string()))
     }
 
-    fn check_pipeline(&self, pipeline: &PipelineDef, access: PipelineAccess) -> Result<()> {
-        self.auth().check_pipeline(pipeline, access)
-    }
-
-    fn definer(&self) -> Option<Definer> {
-        self.auth().definer()
-    }
-
     fn as_definer(&self, definer: &Definer) -> Result<Arc<dyn Store>> {
-        let auth = self.auth();
-        auth.check_definer(definer)?;
-        let principal = Arc::new(Principal::logged_in(&auth.catalog, &definer.name));
-        Ok(Arc::new(Cluster::named(&self.database, &definer.name, &self.shared).with_principal(principal)))
+        definer_store(self, definer)
     }
 
     fn confirm_definition(&self, table: &str, cancel: &CancelToken) -> Result<()> {
         let send = || self.table(table).map_or(Ok(()), |def| self.send_definition(&def));
         self.shared.retry_limit.retry(cancel, || self.on_all_masters(send))
-    }
-
-    fn check_lock(&self, table: &str) -> Result<()> {
-        self.auth().requirements().check_row_locks(table)
-    }
-
-    fn check_table_lock(&self, lock: &TableLock) -> Result<()> {
-        self.auth().requirements().check_table_lock(&lock.scope)
     }
 
     fn request_barrier(&self, request: &BarrierRequest, silent: &mut Vec<String>) -> Option<Duration> {
@@ -130,22 +122,6 @@ impl ClusterStore for Cluster {
 
     fn request_table_locks(&self, id: u64, step: LockStep, locks: &[TableLock]) -> Vec<(String, Option<bool>)> {
         self.shared.admin.request_table_locks(id, step, locks)
-    }
-
-    fn check_login(&self) -> Result<()> {
-        self.auth().check_login()
-    }
-
-    fn check_sequence(&self, name: &str, access: SequenceAccess) -> Result<()> {
-        self.auth().requirements().check_sequence(name, access)
-    }
-
-    fn may_use_internal_names(&self) -> bool {
-        self.principal.is_forwarded() || self.auth().may(Privilege::Cluster, &Scope::Everywhere)
-    }
-
-    fn set_temporary_tables(&self, tables: Vec<String>) {
-        self.principal.set_temporary_tables(&self.database, tables);
     }
 
     fn file_folders(&self) -> Result<Arc<[PathBuf]>> {

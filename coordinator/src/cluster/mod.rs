@@ -45,15 +45,14 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use stoa_columnstore::{Clock, TableDef, encode_definition};
+use stoa_engine::internal::{AuthContext, Principal};
 use stoa_engine::{Error, History, Plans, Result, RetryLimit, Sequences};
 use stoa_exec::{Admission, Settings};
 use stoa_rpc::leaf::Change;
 use stoa_rpc::{Failure, FailureKind, LeafPool};
 
 use crate::ClusterAdmin;
-use crate::access::AuthContext;
 use crate::admin::departures::Ticket;
-use crate::principal::Principal;
 pub(crate) use backup::backup;
 pub(crate) use client_transactions::ClientTransactions;
 pub use database::Database;
@@ -145,7 +144,12 @@ impl Cluster {
 
     /// A live or dropped database by its storage name, for the cluster's own work.
     pub(crate) fn internal(stored: &str, shared: &Shared) -> Cluster {
-        Cluster { internal: true, ..Cluster::named(stored, crate::access::CLUSTER, shared) }
+        Cluster { internal: true, ..Cluster::named(stored, crate::CLUSTER, shared) }
+    }
+
+    /// For a request of another coordinator about a user's session there.
+    pub(crate) fn for_peer(user: &str, shared: &Shared) -> Cluster {
+        Cluster::named("", user, shared).with_principal(Arc::new(Principal::forwarded()))
     }
 
     /// The same database for the session of a principal.
@@ -170,17 +174,13 @@ impl Cluster {
     }
 
     pub(crate) fn auth(&self) -> AuthContext<'_> {
-        AuthContext {
-            catalog: self.shared.admin.catalog(),
-            user: &self.user,
-            database: &self.database,
-            principal: Some(&self.principal),
-        }
+        let (objects, accounts) = crate::accounts::current(&self.shared.admin);
+        AuthContext { accounts, objects, user: &self.user, database: &self.database, principal: &self.principal }
     }
 
     /// Waits while a leaf hands over its masters. The cluster's own transactions do not, because that of a client may wait for them.
     fn ticket(&self) -> Option<Ticket> {
-        (self.user != crate::access::CLUSTER).then(|| self.shared.admin.departures.enter())
+        (self.user != crate::CLUSTER).then(|| self.shared.admin.departures.enter())
     }
 
     fn view(&self) -> Result<Arc<Database>> {

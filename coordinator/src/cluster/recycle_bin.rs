@@ -3,9 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use stoa_catalog::{Command, FeatureLevel, Privilege, Scope};
+use stoa_catalog::{Command, FeatureLevel};
 use stoa_columnstore::{SchemaChange, TableDef};
-use stoa_engine::internal::Account;
 use stoa_engine::{ClusterStore, Dropped, Error, RecycleBin, Result, Store};
 use stoa_rpc::internal::DdlStep;
 use stoa_rpc::leaf::REFERENCE;
@@ -56,18 +55,11 @@ impl RecycleBin for Cluster {
         if let Some(lease) = &self.lease {
             return lease.run(&self.database, DdlStep::RenameDatabase { from: from.to_owned(), to: to.to_owned() }, true);
         }
-        let (admin, auth) = (&self.shared.admin, self.auth());
-        let database = auth.catalog.resolve_any(from).map_err(invalid)?;
-        if let Some(dropped) = database.dropped() {
+        let (admin, catalog) = (&self.shared.admin, self.shared.admin.catalog());
+        let database = catalog.resolve_any(from).map_err(invalid)?;
+        if database.dropped().is_some() {
             check_name(to)?;
-            // Under another name, a view of another user might expose its rows.
-            let keeps_name = dropped.name.eq_ignore_ascii_case(to);
-            if !keeps_name {
-                auth.check(Privilege::Select, &Scope::Everywhere)?;
-            }
-            if !keeps_name || !auth.may(Privilege::Create, &Scope::Database(from.to_owned())) {
-                auth.check(Privilege::Create, &Scope::Everywhere)?;
-            }
+            self.auth().check_recovery(from, to)?;
         }
         let _claim = admin.claim_database(to)?;
         // Excludes a purge, which identifies the database by its storage name.

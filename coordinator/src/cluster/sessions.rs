@@ -2,9 +2,8 @@
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use stoa_catalog::{Privilege, Scope};
 use stoa_engine::internal::{
-    Account, Coordinators, Kill, KillOutcome, KillScope, SessionReport, Sessions, StatementReport, is_session_of, is_statement_of,
+    Coordinators, Kill, KillOutcome, KillScope, SessionReport, Sessions, StatementReport, is_session_of, is_statement_of,
 };
 use stoa_engine::{Error, Result};
 use stoa_exec::CancelToken;
@@ -40,7 +39,7 @@ pub(crate) fn serve(shared: &Shared, request: &[u8]) -> stoa_rpc::Result<Vec<u8>
 
 /// Answers [`PeerService::processes`].
 pub(crate) fn serve_processes(shared: &Shared, user: &str) -> Vec<ListedProcess> {
-    let store = Cluster::named("", user, shared);
+    let store = Cluster::for_peer(user, shared);
     let (sessions, mut all) = (Sessions::of(&store), vec![]);
     for session in sessions.local(false).into_iter().filter(|session| sessions.may_see(session)) {
         for StatementReport { id, text, time, progress, pool, queued } in session.statements {
@@ -53,7 +52,7 @@ pub(crate) fn serve_processes(shared: &Shared, user: &str) -> Vec<ListedProcess>
 
 /// Answers [`PeerService::kill`].
 pub(crate) fn serve_kill(shared: &Shared, user: &str, id: u64) -> bool {
-    let kill = Kill { id, scope: KillScope::Query, user: Cluster::named("", user, shared).restricted_user() };
+    let kill = Kill { id, scope: KillScope::Query, user: Sessions::of(&Cluster::for_peer(user, shared)).restricted_user() };
     matches!(shared.history.sessions().kill(&kill, &CancelToken::default()), KillOutcome::Cancelled | KillOutcome::Idle)
 }
 
@@ -72,10 +71,6 @@ fn others(shared: &Shared) -> Vec<(u64, String)> {
 impl Coordinators for Cluster {
     fn own_address(&self) -> String {
         self.shared.admin.advertised_address().to_owned()
-    }
-
-    fn restricted_user(&self) -> Option<String> {
-        (!self.auth().may(Privilege::Cluster, &Scope::Everywhere)).then(|| self.user.clone())
     }
 
     fn list_sessions(&self, with_holders: bool) -> Vec<(String, Option<Vec<SessionReport>>)> {

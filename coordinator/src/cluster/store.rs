@@ -4,15 +4,15 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use stoa_admin::{AdminCommand, ResourcePools, UserCommand};
-use stoa_catalog::{Command, Definition, Privilege, Scope};
+use stoa_catalog::{Command, Definition, Scope};
 use stoa_columnstore::internal::has_global_keys;
 use stoa_columnstore::{
     AlterTable, MergeStatus, SchemaChange, StorageRequest, Table, TableDef, TableKind, TableState, encode_definition,
 };
-use stoa_engine::internal::{Account, PlanTarget, StoreStatistics};
+use stoa_engine::internal::{Account, PlanTarget, Principal, StoreStatistics, check_privilege_names};
 use stoa_engine::{
-    ClusterStore, DdlLocks, FileTables, Granted, History, NodeRows, OneTable, Outcome, PlanBasis, Plans, RecycleBin, Result,
-    RetryLimit, Rows, Sequences, SessionDefaults, Store, TableCheck, TableLocks, Transaction, existing,
+    ClusterStore, DdlLocks, FileTables, History, NodeRows, OneTable, Outcome, PlanBasis, Plans, RecycleBin, Result, RetryLimit,
+    Rows, Sequences, SessionDefaults, Store, TableCheck, TableLocks, Transaction, existing,
 };
 use stoa_exec::internal::{ParameterValues, PreparedQuery};
 use stoa_exec::{
@@ -29,7 +29,6 @@ use super::elsewhere::plain;
 use super::transaction::ClusterTransaction;
 use super::{Cluster, key_tables};
 use crate::admin::TableClass;
-use crate::admin::users::named_privileges;
 
 impl Store for Cluster {
     fn table(&self, name: &str) -> Option<Arc<TableDef>> {
@@ -49,29 +48,11 @@ impl Store for Cluster {
     }
 
     fn databases(&self) -> Vec<String> {
-        let auth = self.auth();
-        let all = auth.catalog.live_databases().map(|(_, database)| database.sql_name().to_lowercase());
+        let (auth, catalog) = (self.auth(), self.shared.admin.catalog());
+        let all = catalog.live_databases().map(|(_, database)| database.sql_name().to_lowercase());
         let mut visible: Vec<String> = all.filter(|name| auth.sees(&Scope::Database(name.clone()))).collect();
         visible.sort();
         visible
-    }
-
-    fn grants(&self) -> Vec<Granted> {
-        let (auth, everything) = (self.auth(), Privilege::all_on(&Scope::Everywhere));
-        let granted = match auth.catalog.user(&self.user) {
-            Some(user) => user.grants.list(),
-            None if auth.catalog.users.is_empty() => vec![(Scope::Everywhere, everything)],
-            None => vec![],
-        };
-        let granted = granted.into_iter().map(|(scope, privileges)| {
-            let (database, table) = match scope {
-                Scope::Everywhere => (String::new(), String::new()),
-                Scope::Database(database) => (database, String::new()),
-                Scope::Table(database, table) => (database, table),
-            };
-            Granted { database, table, privileges: privileges.iter().map(ToString::to_string).collect() }
-        });
-        granted.collect()
     }
 
     fn in_database(&self, name: &str) -> Result<Arc<dyn Store>> {
@@ -79,11 +60,12 @@ impl Store for Cluster {
             return Ok(Arc::new(self.on(name)));
         }
         self.shared.admin.resolve(name)?;
-        let (auth, scope) = (self.auth(), Scope::Database(name.to_owned()));
-        if !auth.sees(&scope) {
-            auth.check(Privilege::Select, &scope)?;
-        }
+        self.auth().check_database(name)?;
         Ok(Arc::new(self.on(name)))
+    }
+
+    fn for_principal(&self, user: &str, principal: Principal) -> Option<Arc<dyn Store>> {
+        Some(Arc::new(Cluster::named(&self.database, user, &self.shared).with_principal(Arc::new(principal))))
     }
 
     fn view(&self, name: &str) -> Option<String> {
@@ -223,7 +205,7 @@ impl Store for Cluster {
 
     fn separate(&self) -> Result<Option<Arc<dyn Store>>> {
         // Sequences advance with the cluster's privileges: inserting into an AUTO_INCREMENT column needs no grant on its sequence.
-        Ok(Some(Arc::new(Cluster::named(&self.database, crate::access::CLUSTER, &self.shared))))
+        Ok(Some(Arc::new(Cluster::named(&self.database, crate::CLUSTER, &self.shared))))
     }
 
     fn plan_basis(&self) -> Option<PlanBasis> {
@@ -360,7 +342,7 @@ impl Store for Cluster {
     fn forward_command(&self, command: &AdminCommand, cancel: &CancelToken) -> Result<Option<Outcome>> {
         // The text keeps only the letters of a privilege, which could make an unknown one valid.
         if let AdminCommand::User(UserCommand::Grant(grant) | UserCommand::Revoke(grant)) = command {
-            named_privileges(grant)?;
+            check_privilege_names(&grant.privileges)?;
         }
         let before = self.shared.admin.catalog();
         match self.forward(&command.sql(), cancel) {
@@ -450,7 +432,7 @@ impl Store for Cluster {
     }
 
     fn session_defaults(&self) -> SessionDefaults {
-        let is_client = self.user != crate::access::CLUSTER && !self.principal.is_forwarded();
+        let is_client = self.user != crate::CLUSTER && !self.principal.is_forwarded();
         if is_client { self.shared.admin.session_defaults.clone() } else { SessionDefaults::default() }
     }
 

@@ -13,7 +13,7 @@ use serde_json::json;
 use stoa_engine::internal::Sessions;
 use stoa_rpc::session::Cancelled;
 use stoa_rpc::{MySqlClient, MySqlError};
-use stoa_server::{Backend, BackendSession, Capabilities, Digest, Tokens};
+use stoa_server::{Backend, BackendSession, Capabilities, Tokens};
 
 /// A login ends when it was not used for so long.
 const IDLE: Duration = Duration::from_secs(60 * 60);
@@ -49,8 +49,8 @@ impl Default for Logins {
 /// A user in a browser.
 pub struct Login {
     client: MySqlClient,
-    /// What proved the password when the user logged in: with another one the login is over.
-    digest: Digest,
+    /// Stands for the passwords of the user at the login: with others the login is over.
+    stamp: String,
     /// The session that checked the password; it knows whether the account was dropped since.
     first: Box<dyn BackendSession>,
     began: Instant,
@@ -143,10 +143,10 @@ impl Logins {
         let first = backend.enter(&client)?;
         first.session().activity().set_connected(false);
         client.password = None;
-        let (digest, began) = (backend.digest(user), Instant::now());
+        let (stamp, began) = (backend.password_stamp(user), Instant::now());
         Ok(self.0.add(Login {
             client,
-            digest,
+            stamp,
             first,
             began,
             tabs: Mutex::default(),
@@ -207,7 +207,7 @@ impl Login {
     /// # Errors
     /// If the password has changed since the login, or the user may not log in.
     pub fn session(&self, backend: &dyn Backend, tab: &str) -> Result<Kept, MySqlError> {
-        if backend.digest(&self.client.user) != self.digest || self.first.session().check_login().is_err() {
+        if backend.password_stamp(&self.client.user) != self.stamp || self.first.session().check_login().is_err() {
             let what = "the password of this user has changed: log in again";
             return Err(MySqlError::new(stoa_server::ErrorCode::AccessDenied, what));
         }

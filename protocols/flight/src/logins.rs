@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use stoa_engine::Session;
 use stoa_rpc::session::Cancelled;
 use stoa_rpc::{FlightClient, MySqlClient, MySqlError};
-use stoa_server::{Backend, BackendSession, Capabilities, Digest, Tokens};
+use stoa_server::{Backend, BackendSession, Capabilities, Tokens};
 
 use crate::prepared::Bound;
 use crate::results::Stored;
@@ -31,8 +31,8 @@ impl Default for Logins {
 /// A user with a session, which several connections may share.
 pub(crate) struct Login {
     user: String,
-    /// What proved the password when the user logged in: with another one the login is over.
-    digest: Digest,
+    /// Stands for the passwords of the user at the login: with others the login is over.
+    stamp: String,
     pub inner: Box<dyn BackendSession>,
     /// The connections that have used it.
     connections: Mutex<Vec<Weak<()>>>,
@@ -76,9 +76,9 @@ impl Logins {
             attributes: vec![("program_name".to_owned(), "Flight SQL".to_owned())],
             from: client.from,
         })?;
-        let digest = backend.digest(&user);
+        let stamp = backend.password_stamp(&user);
         let (connections, transactions, bound, stored, running) = Default::default();
-        let (login, token) = self.0.add(Login { user, digest, inner, connections, transactions, bound, stored, running });
+        let (login, token) = self.0.add(Login { user, stamp, inner, connections, transactions, bound, stored, running });
         login.connected(&client.connection);
         Ok((login, token))
     }
@@ -98,7 +98,7 @@ impl Login {
     /// Whether its session was not ended, and the account still exists and has the password of the login.
     pub fn is_of(&self, backend: &dyn Backend) -> bool {
         let session = self.inner.session();
-        backend.digest(&self.user) == self.digest && session.activity().ended().is_none() && session.check_login().is_ok()
+        backend.password_stamp(&self.user) == self.stamp && session.activity().ended().is_none() && session.check_login().is_ok()
     }
 
     fn connected(&self, connection: &Weak<()>) {

@@ -15,6 +15,7 @@ mod codes;
 mod column;
 mod command;
 mod error;
+mod error_number;
 mod greeting;
 mod key;
 mod login;
@@ -44,3 +45,10 @@ pub use response::{
 };
 pub use rows::{Form, Rows, write_padded_row, write_row};
 pub use scramble::{sha1_digest, sha2_digest};
+
+/// Items for Stoa's own crates, without a compatibility promise.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::error_number::ErrorNumber;
+    pub use crate::response::write_error;
+}

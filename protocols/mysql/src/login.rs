@@ -173,6 +173,13 @@ impl Login {
         Step::Packet
     }
 
+    /// Whether a proof that was refused is one by `mysql_native_password` of the password with this digest.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn proves_other(&self, digest: &[u8; 20]) -> bool {
+        proves_sha1(digest, &self.greeting.salt, &self.response.proof)
+    }
+
     /// The method of the client if it needs no more than is known. Without TLS not all clients send a password, but those have the older method.
     fn choose(&self, sha1: [u8; 20], sha2: Option<[u8; 32]>) -> Digest {
         let is_old = matches!(&self.response.method[..], "" | SHA1) || !self.response.capabilities.has(Capabilities::PLUGIN_AUTH);

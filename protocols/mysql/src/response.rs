@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 
+use crate::error_number::ErrorNumber;
 use crate::wire::{NULL, put_bytes, put_length};
 use crate::{Capabilities, Column, ErrorCode, Outgoing, Padding, Status};
 
@@ -56,12 +57,18 @@ fn put_summary(out: &mut Vec<u8>, header: u8, summary: &Summary, status: Status)
 
 /// Writes an error.
 pub fn error(out: &mut Outgoing, code: ErrorCode, message: &str) {
+    write_error(out, ErrorNumber::Basic(code), message);
+}
+
+/// As [`error`], for all error numbers.
+pub fn write_error(out: &mut Outgoing, error: ErrorNumber, message: &str) {
+    let (number, state) = error.on_wire();
     let message = out.charset.encode(&message.as_bytes()[..message.floor_char_boundary(MESSAGE)]);
     out.packet(|out| {
         out.push(0xff);
-        out.extend_from_slice(&code.number().to_le_bytes());
+        out.extend_from_slice(&number.to_le_bytes());
         out.push(b'#');
-        out.extend_from_slice(code.state().as_bytes());
+        out.extend_from_slice(state.as_bytes());
         out.extend_from_slice(&message);
     });
 }

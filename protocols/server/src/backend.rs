@@ -2,6 +2,7 @@
 
 use stoa_engine::Session;
 use stoa_mysql::{Digest, ErrorCode};
+use stoa_rpc::internal::ClientError;
 use stoa_rpc::session::Cancelled;
 use stoa_rpc::{MySqlClient, MySqlError, Result};
 
@@ -20,6 +21,27 @@ pub trait Backend: Send + Sync {
     /// # Errors
     /// If user and password do not fit, or there is no such database.
     fn enter(&self, client: &MySqlClient) -> std::result::Result<Box<dyn BackendSession>, MySqlError>;
+
+    /// As [`Backend::enter`], with all error numbers.
+    ///
+    /// # Errors
+    /// As [`Backend::enter`].
+    #[doc(hidden)]
+    fn log_in(&self, client: &MySqlClient) -> std::result::Result<Box<dyn BackendSession>, ClientError> {
+        Ok(self.enter(client)?)
+    }
+
+    /// The digest for `mysql_native_password` of the password that RETAIN CURRENT PASSWORD kept.
+    #[doc(hidden)]
+    fn old_digest(&self, _user: &str) -> Option<[u8; 20]> {
+        None
+    }
+
+    /// Changes whenever a password of the user does. A login that outlasts its connection ends then.
+    #[doc(hidden)]
+    fn password_stamp(&self, user: &str) -> String {
+        format!("{:?}", self.digest(user))
+    }
 }
 
 /// A session of a user.

@@ -2,12 +2,33 @@
 
 use stoa_error::{Cause, Failure, FailureKind};
 use stoa_mysql::ErrorCode;
+use stoa_mysql::internal::ErrorNumber;
 use stoa_rpc::MySqlError;
+use stoa_rpc::internal::ClientError;
 
 /// The error that clients get for a failure.
 #[must_use]
 pub fn error_of(failure: &Failure) -> MySqlError {
-    let code = match failure.kind {
+    client_error(failure).into()
+}
+
+/// As [`error_of`], with all error numbers.
+#[must_use]
+pub fn client_error(failure: &Failure) -> ClientError {
+    let number = match failure.cause {
+        Cause::ColumnDenied => ErrorNumber::ColumnAccessDenied,
+        Cause::AccountLocked => ErrorNumber::AccountLocked,
+        Cause::UserLimit => ErrorNumber::UserLimitReached,
+        Cause::NoRole => ErrorNumber::RoleNotGranted,
+        Cause::FunctionExists => ErrorNumber::FunctionExists,
+        Cause::GlobalVariable => ErrorNumber::GlobalVariable,
+        _ => ErrorNumber::Basic(basic_code(failure)),
+    };
+    ClientError { number, message: failure.message.clone() }
+}
+
+fn basic_code(failure: &Failure) -> ErrorCode {
+    match failure.kind {
         FailureKind::User => of_cause(failure.cause).unwrap_or(match failure.place {
             Some(_) => ErrorCode::Syntax,
             None => ErrorCode::Unknown,
@@ -19,16 +40,19 @@ pub fn error_of(failure: &Failure) -> MySqlError {
         FailureKind::Cancelled => ErrorCode::Interrupted,
         FailureKind::Memory => ErrorCode::OutOfMemory,
         FailureKind::Retryable | FailureKind::Altered | FailureKind::Fatal => ErrorCode::Unknown,
-    };
-    MySqlError::new(code, failure.message.clone())
+    }
 }
 
 fn of_cause(cause: Cause) -> Option<ErrorCode> {
     Some(match cause {
-        Cause::Other | Cause::Defect | Cause::NoRole | Cause::FunctionExists | Cause::GlobalVariable => return None,
-        Cause::ColumnDenied => ErrorCode::TableAccessDenied,
-        Cause::AccountLocked => ErrorCode::AccessDenied,
-        Cause::UserLimit => ErrorCode::TooManyConnections,
+        Cause::Other
+        | Cause::Defect
+        | Cause::NoRole
+        | Cause::FunctionExists
+        | Cause::GlobalVariable
+        | Cause::ColumnDenied
+        | Cause::AccountLocked
+        | Cause::UserLimit => return None,
         Cause::Syntax => ErrorCode::Syntax,
         Cause::NotSupported => ErrorCode::NotSupported,
         Cause::NoTable => ErrorCode::NoSuchTable,

@@ -1,34 +1,72 @@
-//! A data directory as a backend: it has one user.
+//! A data directory as a backend.
 
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use stoa_engine::internal::{Accounts, Principal, Sessions};
 use stoa_engine::{Error, Session, Store};
-use stoa_mysql::{Digest, ErrorCode, sha1_digest, sha2_digest};
+use stoa_mysql::{Digest, ErrorCode};
+use stoa_rpc::internal::ClientError;
 use stoa_rpc::session::Cancelled;
 use stoa_rpc::{MySqlClient, MySqlError, Result};
 
-use crate::{Backend, BackendSession, access_denied};
+use crate::logins::{Passwords, audited, wrong_password};
+use crate::{Backend, BackendSession};
 
-/// Its user.
+/// The user that it always has.
 const ROOT: &str = "root";
 
-/// A data directory that one user may use.
+/// A data directory for clients that log in.
 pub struct Directory {
     store: Arc<dyn Store>,
-    password: String,
+    passwords: Passwords,
     /// Folders whose files statements may use.
     files: Arc<[PathBuf]>,
 }
 
 impl Directory {
-    /// The tables of a store, for the user `root` with this password; it may be empty.
+    /// The tables of a store, for its users. `root` has this password, which may be empty, until another one is stored.
     #[must_use]
     pub fn new(store: Arc<dyn Store>, password: &str) -> Directory {
-        Directory { store, password: password.to_owned(), files: Arc::new([]) }
+        Directory { store, passwords: Passwords::of_server(password), files: Arc::new([]) }
     }
 
-    /// The same, whose user may read and write files below these folders.
+    /// Whether `root` needs a password now.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_guarded(&self) -> bool {
+        self.passwords.guards_root(&self.accounts())
+    }
+
+    /// Whether a stored password of `root` has replaced the one that it was given.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_stored_password(&self) -> bool {
+        self.accounts().user(ROOT).is_some_and(|root| !root.password_hash.is_empty())
+    }
+
+    fn accounts(&self) -> Arc<Accounts> {
+        self.store.deployment().auth_context().map(|auth| auth.accounts).unwrap_or_default()
+    }
+
+    fn open(&self, client: &MySqlClient) -> std::result::Result<Box<dyn BackendSession>, ClientError> {
+        let accounts = self.accounts();
+        let user = if accounts.users.is_empty() { ROOT } else { &client.user };
+        // Without a password and without users every name is welcome: there is nothing to guard.
+        let is_known = client.user == user || !self.passwords.guards_root(&accounts);
+        if !self.passwords.accepts(&accounts, client) || !is_known {
+            return Err(wrong_password(client));
+        }
+        let unknown = |_| MySqlError::new(ErrorCode::UnknownDatabase, format!("Unknown database '{}'", client.database));
+        let is_home = client.database.is_empty() || client.database.to_lowercase() == self.store.database_name();
+        let store = if is_home { self.store.clone() } else { self.store.in_database(&client.database).map_err(unknown)? };
+        let store = store.for_principal(user, Principal::logged_in(&accounts, user)).unwrap_or(store);
+        let session = Session::new(store).with_files_below(self.files.clone());
+        self.passwords.connect(&accounts, &session, client)?;
+        Ok(Box::new(DirectorySession(session)))
+    }
+
+    /// The same, whose users with the FILE privilege may read and write files below these folders.
     #[must_use]
     pub fn with_files_below(self, folders: &[PathBuf]) -> Directory {
         Directory { files: folders.into(), ..self }
@@ -40,29 +78,24 @@ impl Backend for Directory {
         self.store.history().sessions().session_id(0)
     }
 
-    fn digest(&self, _user: &str) -> Digest {
-        let password = self.password.as_bytes();
-        Digest::Either { sha1: sha1_digest(password), sha2: Some(sha2_digest(password)) }
+    fn digest(&self, user: &str) -> Digest {
+        self.passwords.digest(&self.accounts(), user)
+    }
+
+    fn old_digest(&self, user: &str) -> Option<[u8; 20]> {
+        self.passwords.old_digest(&self.accounts(), user)
+    }
+
+    fn password_stamp(&self, user: &str) -> String {
+        self.passwords.stamp(&self.accounts(), user)
     }
 
     fn enter(&self, client: &MySqlClient) -> std::result::Result<Box<dyn BackendSession>, MySqlError> {
-        // Without a password every name is welcome: there is nothing to guard.
-        let known = client.user == ROOT || self.password.is_empty();
-        // The proof was checked against the digest.
-        let right = client.password.as_ref().is_none_or(|password| *password == self.password);
-        if !known || !right {
-            return Err(access_denied(client, ""));
-        }
-        let session = Session::new(self.store.clone()).with_files_below(self.files.clone());
-        if !client.database.is_empty() {
-            let unknown = |_| {
-                let what = format!("Unknown database '{}'", client.database);
-                MySqlError::new(ErrorCode::UnknownDatabase, what)
-            };
-            session.use_database(&client.database).map_err(unknown)?;
-        }
-        session.activity().connect(&*session.store(), client.connection, &client.user, client.from);
-        Ok(Box::new(DirectorySession(session)))
+        Ok(self.log_in(client)?)
+    }
+
+    fn log_in(&self, client: &MySqlClient) -> std::result::Result<Box<dyn BackendSession>, ClientError> {
+        audited(client, self.open(client))
     }
 }
 
@@ -77,12 +110,13 @@ impl BackendSession for DirectorySession {
         &mut self.0
     }
 
-    fn may_kill(&self, _user: &str) -> bool {
-        true
+    fn may_kill(&self, user: &str) -> bool {
+        Sessions::of(&*self.0.store()).may_end(user)
     }
 
     fn run(&self, sql: &str, cancelled: &Cancelled, run: &mut dyn FnMut() -> Result<()>) -> Result<()> {
         let _listed = self.0.activity().begin(&*self.0.store(), sql, &cancelled.clone().into()).map_err(Error::into_failure)?;
+        self.0.check_login().map_err(Error::into_failure)?;
         run()
     }
 }

@@ -18,6 +18,7 @@ mod connections;
 mod cursor;
 mod directory;
 mod local;
+mod logins;
 mod parameters;
 mod phrases;
 mod results;
@@ -27,6 +28,7 @@ mod tokens;
 
 use std::sync::Arc;
 
+use stoa_rpc::internal::ClientError;
 use stoa_rpc::{MySqlClient, MySqlError, MySqlService, MySqlSession};
 
 pub use backend::{Backend, BackendSession, access_denied};
@@ -37,6 +39,13 @@ pub use directory::Directory;
 pub use local::Local;
 pub use stoa_mysql::{Capabilities, Digest, ErrorCode, sha1_digest, sha2_digest};
 pub use tokens::Tokens;
+
+/// Items for Stoa's own crates, without a compatibility promise.
+#[doc(hidden)]
+pub mod internal {
+    pub use crate::codes::client_error;
+    pub use crate::logins::{Passwords, audited, wrong_password};
+}
 
 /// Serves clients of the MySQL protocol from a backend.
 pub struct Server {
@@ -73,7 +82,19 @@ impl MySqlService for Server {
     }
 
     fn enter(&self, client: MySqlClient) -> Result<Box<dyn MySqlSession>, MySqlError> {
-        let session = self.backend.enter(&client)?;
+        Ok(self.log_in(client)?)
+    }
+
+    fn old_digest(&self, user: &str) -> Option<[u8; 20]> {
+        self.backend.old_digest(user)
+    }
+
+    fn refused(&self, user: &str, from: std::net::IpAddr, reason: &str) {
+        stoa_engine::internal::log_login(user, from, "MySQL", Some(reason));
+    }
+
+    fn log_in(&self, client: MySqlClient) -> Result<Box<dyn MySqlSession>, ClientError> {
+        let session = self.backend.log_in(&client)?;
         Ok(Box::new(session::ClientSession::new(session, client, self.connections.clone())))
     }
 }

@@ -31,6 +31,12 @@ impl CoordinatorService for Local {
         Ok(Arc::new(LocalSession(session)))
     }
 
+    fn log_in(&self, login: &Login, knows_secret: bool, _: bool, from: IpAddr) -> Result<Arc<dyn SessionService>> {
+        let session = self.enter(login, knows_secret);
+        stoa_engine::internal::log_login("root", from, "local", session.as_ref().err().map(|failure| failure.message.as_str()));
+        session
+    }
+
     fn peer(&self) -> Arc<dyn PeerService> {
         Arc::new(NoPeer)
     }

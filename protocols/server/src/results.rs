@@ -8,35 +8,42 @@ use stoa_engine::Outcome;
 use stoa_error::Failure;
 use stoa_exec::KeptRows;
 use stoa_mysql::{Ending, Form, Padding, Rows, Status, Summary, cursor_header, end, result_header, summary};
+use stoa_rpc::internal::ClientError;
 use stoa_rpc::{ClientFile, MySqlError, MySqlReply};
 
+use crate::codes::client_error;
 use crate::cursor::Cursor;
-use crate::error_of;
 
 /// Why a command ended early.
 #[derive(Debug)]
 pub(crate) enum Stop {
     /// An error for the client.
-    Error(MySqlError),
+    Error(ClientError),
     /// The client is gone.
     Gone(Failure),
 }
 
 impl From<stoa_engine::Error> for Stop {
     fn from(error: stoa_engine::Error) -> Stop {
-        Stop::Error(error_of(&error.into_failure()))
+        Stop::Error(client_error(&error.into_failure()))
     }
 }
 
 impl From<MySqlError> for Stop {
     fn from(error: MySqlError) -> Stop {
+        Stop::Error(error.into())
+    }
+}
+
+impl From<ClientError> for Stop {
+    fn from(error: ClientError) -> Stop {
         Stop::Error(error)
     }
 }
 
 impl From<stoa_mysql::Error> for Stop {
     fn from(error: stoa_mysql::Error) -> Stop {
-        Stop::Error(MySqlError::new(error.code(), error.to_string()))
+        MySqlError::new(error.code(), error.to_string()).into()
     }
 }
 

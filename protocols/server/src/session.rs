@@ -8,7 +8,7 @@ use stoa_engine::internal::KillScope;
 use stoa_engine::{ClientConnection, Outcome, Prepared};
 use stoa_exec::CancelToken;
 use stoa_mysql::{
-    Capabilities, Command, Ending, ErrorCode, Form, LastHeader, Parameters, Status, Summary, end, error, field_list, summary,
+    Capabilities, Command, Ending, ErrorCode, Form, LastHeader, Parameters, Status, Summary, end, field_list, summary,
 };
 use stoa_plan::types::Charset;
 use stoa_rpc::session::Cancelled;
@@ -304,9 +304,9 @@ impl MySqlSession for ClientSession {
         match done {
             Err(Stop::Gone(failure)) => Err(failure),
             Err(Stop::Error(stopped)) if !silent => {
-                let message = mysql_message(stopped.code, &stopped.message, &self.inner.session().database());
-                self.inner.session().record_error(stopped.code.number(), &message);
-                error(reply.out(), stopped.code, &message);
+                let message = mysql_message(stopped.number.basic(), &stopped.message, &self.inner.session().database());
+                self.inner.session().record_error(stopped.number.on_wire().0, &message);
+                stoa_mysql::internal::write_error(reply.out(), stopped.number, &message);
                 Ok(())
             }
             _ => Ok(()),
@@ -334,7 +334,7 @@ impl MySqlSession for ClientSession {
 /// The failure that the backend's log has for an error of a client.
 pub(crate) fn logged(stop: &Stop) -> Failure {
     match stop {
-        Stop::Error(error) if error.code == ErrorCode::Interrupted => Failure::cancelled(),
+        Stop::Error(error) if error.number.basic() == ErrorCode::Interrupted => Failure::cancelled(),
         Stop::Error(error) => Failure::new(FailureKind::User, error.message.clone()),
         Stop::Gone(_) => Failure::cancelled(),
     }

@@ -11,8 +11,8 @@ use stoa_rpc::session::Cancelled;
 use stoa_rpc::{ClientFile, MySqlError, MySqlReply};
 use stoa_sql::{MySqlSource, MySqlStatement, MySqlToken, Source, read_mysql};
 
+use crate::codes::client_error;
 use crate::cursor;
-use crate::error_of;
 use crate::results::{Manner, Output, Stop};
 use crate::session::{ClientSession, logged};
 
@@ -147,7 +147,7 @@ impl ClientSession {
         if let Some(stop) = stopped {
             return Err(stop);
         }
-        ran.map_err(|failure| error_of(&failure))?;
+        ran.map_err(|failure| client_error(&failure))?;
         let (changed, warnings) = (session.changed_rows(), session.warning_count());
         if let Work::Load(..) = work {
             // As programs that load files show it.

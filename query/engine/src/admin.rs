@@ -1,17 +1,18 @@
-//! Administrative commands on a data directory: it has backups; nodes and users are those of a cluster.
+//! Administrative commands on a data directory: it has backups and users, but no nodes.
 
 use std::sync::Arc;
 
 use stoa_admin::AdminCommand;
 use stoa_columnstore::Database;
 use stoa_exec::CancelToken;
+use stoa_sql::internal::AccountStatement;
 
+use crate::authorization::statements::run_account_statement;
 use crate::sessions::Sessions;
 use crate::sessions::report::KillScope;
-use crate::{Embedded, Error, Outcome, Result, Store, databases, drop_database, text_table};
+use crate::{Embedded, Error, Outcome, Result, Store, databases, drop_database, show_resource_pools, text_table};
 
 const NO_CLUSTER: &str = "this statement requires a cluster, not a data directory: use --connect HOST:PORT";
-const NO_USERS: &str = "users are not supported on a data directory: connect to a cluster with --connect HOST:PORT";
 
 /// Runs a command on a data directory.
 pub(crate) fn administer(store: &Embedded, command: &AdminCommand, cancel: &CancelToken) -> Result<Outcome> {
@@ -34,12 +35,13 @@ pub(crate) fn administer(store: &Embedded, command: &AdminCommand, cancel: &Canc
         }
         AdminCommand::DropDatabase { name, .. } => Ok(Outcome::Done(drop_database(store, name)?)),
         AdminCommand::Databases => {
-            let names: Vec<[String; 1]> = databases::all(database).into_iter().map(|name| [name]).collect();
+            let names: Vec<[String; 1]> = store.databases().into_iter().map(|name| [name]).collect();
             text_table(&["Database"], &names)
         }
         AdminCommand::ProcessList => Sessions::of(store).show((*store.resource_pools()).as_ref()),
         AdminCommand::KillQuery { query } => Sessions::of(store).run_kill(*query, KillScope::Query, cancel).map(Outcome::Done),
-        AdminCommand::User(_) => Err(Error::Invalid(NO_USERS.into())),
+        AdminCommand::User(command) => run_account_statement(store, &AccountStatement::of_command(command), false, cancel),
+        AdminCommand::ResourcePools => show_resource_pools((*store.resource_pools()).as_ref()),
         _ => Err(Error::Invalid(NO_CLUSTER.into())),
     }
 }

@@ -8,6 +8,8 @@ use std::time::Instant;
 
 use stoa_admin::internal::BarrierRequest;
 use stoa_admin::{LockStep, TableLock};
+use stoa_catalog::internal::AccountChange;
+use stoa_catalog::{Privilege, Scope};
 use stoa_columnstore::{Definer, PipelineDef};
 use stoa_error::Cause;
 use stoa_exec::CancelToken;
@@ -15,6 +17,10 @@ use stoa_plan::names::has_reserved_character;
 use stoa_plan::{Query, ScanSource};
 use stoa_sql::{OnDuplicate, SessionNames, Statement};
 
+use crate::authorization::ROOT;
+use crate::authorization::account::Account;
+use crate::authorization::context::AuthContext;
+use crate::authorization::statements::no_accounts;
 use crate::sessions::Coordinators;
 use crate::{Error, FileAccess, Outcome, Result, Store};
 
@@ -38,17 +44,38 @@ pub enum PipelineAccess {
     Load(OnDuplicate),
 }
 
-/// The only user of a data directory.
-pub(crate) const ROOT: &str = "root";
-
 fn no_pipelines() -> Error {
     Error::Known(Cause::NotSupported, "this store does not support pipelines".into())
 }
 
 /// A cluster, as a session sees it beside its tables.
 ///
-/// The default of a privilege check passes an equivalent statement to [`ClusterStore::check`], or refuses.
+/// For a store that does not use Stoa's accounts, a privilege check passes an equivalent statement to [`ClusterStore::check`], or refuses.
 pub trait ClusterStore {
+    /// The session's user and privileges, by the accounts of this moment. All privilege checks go through it.
+    #[doc(hidden)]
+    fn auth_context(&self) -> Option<AuthContext<'_>> {
+        None
+    }
+
+    /// Makes changes of accounts, all or none, in the process that owns the catalog.
+    ///
+    /// # Errors
+    /// If one is refused, or a node is too old for it.
+    #[doc(hidden)]
+    fn change_accounts(&self, _changes: Vec<AccountChange>) -> Result<()> {
+        Err(no_accounts())
+    }
+
+    /// Checks that all nodes know roles and the other details of accounts.
+    ///
+    /// # Errors
+    /// If a node is too old.
+    #[doc(hidden)]
+    fn check_account_details(&self) -> Result<()> {
+        Ok(())
+    }
+
     /// Checks that the session's user may run a statement, as far as that does not depend on the tables that it reads.
     ///
     /// # Errors
@@ -114,6 +141,9 @@ pub trait ClusterStore {
     /// # Errors
     /// If the privilege is missing, with the GRANT that gives it.
     fn check_insert(&self, table: &str) -> Result<()> {
+        if let Some(auth) = self.auth_context() {
+            return auth.check_table(Privilege::Insert, table);
+        }
         self.check(&stoa_sql::internal_statement("INSERT INTO $table VALUES (NULL)", table, &[])?)
     }
 
@@ -129,13 +159,13 @@ pub trait ClusterStore {
     ///
     /// # Errors
     /// If a privilege is missing, with the GRANT that gives it.
-    fn check_pipeline(&self, _pipeline: &PipelineDef, _access: PipelineAccess) -> Result<()> {
-        Err(no_pipelines())
+    fn check_pipeline(&self, pipeline: &PipelineDef, access: PipelineAccess) -> Result<()> {
+        self.auth_context().ok_or_else(no_pipelines)?.check_pipeline(pipeline, access)
     }
 
     /// The account of the session's user; `None` while there are no users.
     fn definer(&self) -> Option<Definer> {
-        None
+        self.auth_context()?.definer()
     }
 
     /// The same database with the privileges of a pipeline's definer.
@@ -159,6 +189,9 @@ pub trait ClusterStore {
     /// # Errors
     /// If the user may neither update nor delete them.
     fn check_lock(&self, table: &str) -> Result<()> {
+        if let Some(auth) = self.auth_context() {
+            return auth.requirements().check_row_locks(table);
+        }
         self.check(&stoa_sql::internal_statement("DELETE FROM $table", table, &[])?)
     }
 
@@ -167,6 +200,9 @@ pub trait ClusterStore {
     /// # Errors
     /// If the user may neither change the table's rows nor administer the cluster.
     fn check_table_lock(&self, lock: &TableLock) -> Result<()> {
+        if let Some(auth) = self.auth_context() {
+            return auth.requirements().check_table_lock(&lock.scope);
+        }
         self.check_lock(&stoa_plan::names::qualified(&lock.scope.database, &lock.scope.table))
     }
 
@@ -187,6 +223,9 @@ pub trait ClusterStore {
     /// # Errors
     /// If it was dropped, even if another user has its name now.
     fn check_login(&self) -> Result<()> {
+        if let Some(auth) = self.auth_context() {
+            return auth.check_login();
+        }
         self.check(&stoa_sql::internal_statement("SELECT 1", "", &[])?)
     }
 
@@ -194,7 +233,10 @@ pub trait ClusterStore {
     ///
     /// # Errors
     /// If the privilege is missing, with the GRANT that gives it.
-    fn check_sequence(&self, name: &str, _access: SequenceAccess) -> Result<()> {
+    fn check_sequence(&self, name: &str, access: SequenceAccess) -> Result<()> {
+        if let Some(auth) = self.auth_context() {
+            return auth.requirements().check_sequence(name, access);
+        }
         self.check(&stoa_sql::internal_statement("UPDATE $table SET last_value = 0", name, &[])?)
     }
 
@@ -216,11 +258,15 @@ pub trait ClusterStore {
     /// Whether the session is exempt from [`ClusterStore::check_internal_names`].
     #[doc(hidden)]
     fn may_use_internal_names(&self) -> bool {
-        self.is_forwarded()
+        self.is_forwarded() || self.auth_context().is_some_and(|auth| auth.may(Privilege::Cluster, &Scope::Everywhere))
     }
 
     /// Records the internal names of the session's temporary tables in this database. The session has every privilege on them.
-    fn set_temporary_tables(&self, _tables: Vec<String>) {}
+    fn set_temporary_tables(&self, tables: Vec<String>) {
+        if let Some(auth) = self.auth_context() {
+            auth.principal.set_temporary_tables(auth.database, tables);
+        }
+    }
 
     /// The folders whose files the session's user may use.
     ///
@@ -275,7 +321,14 @@ pub trait ClusterStore {
     /// Whether this is the name of the session's user or of one of its active roles.
     #[doc(hidden)]
     fn acts_as(&self, grantee: &str) -> bool {
-        self.user_name().to_lowercase() == grantee.to_lowercase()
+        self.auth_context()
+            .map_or_else(|| self.user_name().to_lowercase() == grantee.to_lowercase(), |auth| auth.acts_as(grantee))
+    }
+
+    /// Whether a user or role has this name.
+    #[doc(hidden)]
+    fn has_grantee(&self, name: &str) -> bool {
+        self.auth_context().is_some_and(|auth| auth.has_grantee(name))
     }
 
     /// Whether lists for the session's user name a table or view.

@@ -85,7 +85,7 @@ impl Names {
     /// The name of a table of the home, that is kept under `name`.
     pub fn own<'n>(&self, name: &'n str) -> Option<&'n str> {
         let (database, table) = TableName::decode(name).resolve(FIRST);
-        let is_hidden = || matches!(LocalName::decode(table), LocalName::Database | LocalName::Dropped(_));
+        let is_hidden = || matches!(LocalName::decode(table), LocalName::Database | LocalName::Dropped(_) | LocalName::Accounts);
         (*database == *self.home && !is_hidden()).then_some(table)
     }
 
@@ -127,13 +127,13 @@ pub(crate) fn check(database: &Database, kept: &str) -> Result<()> {
     }
 }
 
-/// Keeps statements on views away from the entry of a database.
+/// Keeps statements on views away from the entries of databases and accounts.
 pub(crate) fn check_view_name(kept: &str) -> Result<()> {
     let name = TableName::decode(kept);
     if name.database.is_some() && name.local() == LocalName::Database {
         return Err(Error::Invalid("a view needs a name".into()));
     }
-    if name.database.and_then(DroppedName::decode).is_some() {
+    if name.database.and_then(DroppedName::decode).is_some() || LocalName::decode(&name.folded()) == LocalName::Accounts {
         return Err(stoa_columnstore::Error::NoSuchTable(kept.to_owned()).into());
     }
     Ok(())
@@ -198,17 +198,17 @@ fn removable(database: &Database, name: &str) -> Result<String> {
     if stored(database).contains(&key) { Ok(key) } else { Err(missing(name)) }
 }
 
-/// Deletes a database, in one commit.
-pub(crate) fn purge(database: &Arc<Database>, name: &str) -> Result<()> {
+/// The changes that delete a database.
+pub(crate) fn purge(database: &Database, name: &str) -> Result<Vec<SchemaChange>> {
     let key = removable(database, name)?;
     let is_of = |kept: &str| TableName::decode(kept).database == Some(&key);
     let tables = database.tables().into_iter().map(|table| SchemaChange::Drop(table.def.table_version()));
     let views = database.views().into_iter().map(|(view, _)| SchemaChange::DropView(view));
-    Ok(database.commit_schema(&tables.chain(views).filter(|change| is_of(change.name())).collect::<Vec<_>>())?)
+    Ok(tables.chain(views).filter(|change| is_of(change.name())).collect())
 }
 
-/// Renames a database and drops its temporary tables, in one commit.
-pub(crate) fn rename(database: &Arc<Database>, from: &str, to: &str) -> Result<()> {
+/// The changes that rename a database and drop its temporary tables.
+pub(crate) fn rename(database: &Database, from: &str, to: &str) -> Result<Vec<SchemaChange>> {
     let key = removable(database, from)?;
     if DroppedName::decode(to).is_none() {
         check_new_name(database, to)?;
@@ -225,7 +225,7 @@ pub(crate) fn rename(database: &Arc<Database>, from: &str, to: &str) -> Result<(
         changes.push(SchemaChange::CreateView { name: moved(&name), sql: text });
         changes.push(SchemaChange::DropView(name));
     }
-    Ok(database.commit_schema(&changes)?)
+    Ok(changes)
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! A data directory in this process as a [`Store`].
 
+mod accounts;
 mod load;
 mod recycle_bin;
 mod tables;
@@ -29,15 +30,17 @@ use view_states::ViewStates;
 use workers::Workers;
 
 use self::recycle_bin::ExpiryThread;
+use crate::authorization::directory::DirectoryAccounts;
+use crate::authorization::principal::Principal;
+use crate::cluster_store::single_node::SingleNode;
 use crate::databases::{self, Names};
 use crate::ddl_locks::{DdlLocks, roll_back_abandoned_ddl, writable};
 use crate::recycle_bin::{DEFAULT_DROP_RETENTION, RecycleBin};
-use crate::resource_pools::{PoolFile, show_resource_pools};
 use crate::store::statistics::StoreStatistics;
 use crate::ttl::TtlThread;
 use crate::{
-    Error, FileTables, History, NodeRows, Outcome, PipelineScheduler, PlanBasis, Plans, Result, Rows, Sequences, SessionDefaults,
-    SourceAccess, Store, TableCheck, TableLocks, Transaction, admin, information_schema, repair_interrupted_ddl,
+    ClusterStore, Error, FileTables, History, NodeRows, Outcome, PipelineScheduler, PlanBasis, Plans, Result, Rows, Sequences,
+    SessionDefaults, SourceAccess, Store, TableCheck, TableLocks, Transaction, admin, information_schema, repair_interrupted_ddl,
 };
 
 pub use tables::OneTable;
@@ -51,7 +54,9 @@ pub struct Embedded {
     sequences: Arc<Sequences>,
     ddl_locks: Arc<DdlLocks>,
     table_locks: Arc<TableLocks>,
-    pools: Arc<PoolFile>,
+    accounts: Arc<DirectoryAccounts>,
+    /// The session's user.
+    node: SingleNode,
     session_defaults: SessionDefaults,
     source_access: SourceAccess,
     runs_pipelines: Arc<AtomicBool>,
@@ -88,7 +93,7 @@ impl Embedded {
         let space = TemporarySpace::new(database.root());
         let unlimited = AdmissionLimits { running: usize::MAX, waiting: 0, queue_timeout: Duration::ZERO };
         let admission = Admission::with_pool_memory(unlimited, MemoryBudget::with_disk(usize::MAX, space.clone()), memory_limit);
-        let (pools, session_defaults) = (Arc::new(PoolFile::open(database.root())?), SessionDefaults::default());
+        let (accounts, session_defaults) = (Arc::new(DirectoryAccounts::open(&database)?), SessionDefaults::default());
         let workers =
             Workers { scheduler, pool: Arc::default(), settings, memory_limit, admission, space, history: Arc::default() };
         let view_states = ViewStates::start(&database, &workers);
@@ -101,7 +106,8 @@ impl Embedded {
             sequences,
             ddl_locks,
             table_locks: Arc::default(),
-            pools,
+            node: SingleNode::of_owner(Some(accounts.clone())),
+            accounts,
             session_defaults,
             source_access: SourceAccess::all(),
             runs_pipelines: Arc::default(),
@@ -162,7 +168,7 @@ impl Embedded {
     }
 
     fn on(&self, database: &str) -> Embedded {
-        Embedded { names: Names { home: database.into() }, ..self.clone() }
+        Embedded { names: Names { home: database.into() }, node: self.node.on(database), ..self.clone() }
     }
 
     /// A new table as it is stored. Its version differs from those of dropped tables, whose plans must not run on it.
@@ -237,15 +243,30 @@ impl Store for Embedded {
     }
 
     fn databases(&self) -> Vec<String> {
-        databases::all(&self.database).into_iter().collect()
+        self.visible_databases()
     }
 
     fn in_database(&self, name: &str) -> Result<Arc<dyn Store>> {
         let key = name.to_lowercase();
-        if key != information_schema::NAME && !databases::exists(&self.database, &key) {
-            return Err(databases::missing(name));
+        if key != information_schema::NAME {
+            if !databases::exists(&self.database, &key) {
+                return Err(databases::missing(name));
+            }
+            self.node.auth().check_database(&key)?;
         }
         Ok(Arc::new(self.on(&key)))
+    }
+
+    fn deployment(&self) -> &dyn ClusterStore {
+        &self.node
+    }
+
+    fn for_principal(&self, user: &str, principal: Principal) -> Option<Arc<dyn Store>> {
+        Some(Arc::new(Embedded { node: self.node.for_principal(user, principal), ..self.clone() }))
+    }
+
+    fn separate(&self) -> Result<Option<Arc<dyn Store>>> {
+        Ok(self.as_owner())
     }
 
     fn statistics(&self, table: &str) -> Option<TableStatistics> {
@@ -262,6 +283,9 @@ impl Store for Embedded {
     }
 
     fn drop_table(&self, name: &str, if_exists: bool) -> Result<()> {
+        if let Some(def) = self.with_grants(name) {
+            return self.commit_schema(vec![SchemaChange::Drop(def.table_version())]);
+        }
         self.database.drop_table(&self.names.kept(name), if_exists)?;
         Ok(())
     }
@@ -274,8 +298,11 @@ impl Store for Embedded {
     }
 
     fn drop_view(&self, name: &str, if_exists: bool) -> Result<()> {
-        self.database.drop_view(&self.names.kept(name), if_exists)?;
-        Ok(())
+        match self.view(name) {
+            Some(_) => self.commit_schema(vec![SchemaChange::DropView(name.to_owned())]),
+            None if if_exists => Ok(()),
+            None => Err(stoa_columnstore::Error::NoSuchTable(self.names.kept(name).into_owned()).into()),
+        }
     }
 
     fn recycle_bin(&self) -> Option<&dyn RecycleBin> {
@@ -365,6 +392,9 @@ impl Store for Embedded {
     }
 
     fn alter_table(&self, table: &str, change: AlterTable) -> Result<()> {
+        if let Some(def) = self.with_grants(table) {
+            return self.commit_schema(vec![SchemaChange::Alter { table: def.table_version(), def: def.altered(&change)? }]);
+        }
         let change = match change {
             AlterTable::RenameTable(to) => AlterTable::RenameTable(self.names.kept(&to).into_owned()),
             change => change,
@@ -380,7 +410,7 @@ impl Store for Embedded {
             .filter_map(SchemaChange::redefined)
             .try_for_each(|(_, def)| databases::check(&self.database, &def.name))?;
         changes.iter().try_for_each(|change| databases::check_view_name(change.name()))?;
-        Ok(self.database.commit_schema(&changes)?)
+        self.accounts.commit_schema(changes, None)
     }
 
     fn table_locks(&self) -> &Arc<TableLocks> {
@@ -444,8 +474,7 @@ impl Store for Embedded {
 
     fn administer(&self, command: &AdminCommand, cancel: &CancelToken) -> Result<Outcome> {
         match command {
-            AdminCommand::ResourcePool(command) => self.pools.apply(command),
-            AdminCommand::ResourcePools => show_resource_pools(&self.pools.current()),
+            AdminCommand::ResourcePool(command) => self.change_pools(command),
             command => admin::administer(self, command, cancel),
         }
     }
@@ -463,7 +492,7 @@ impl Store for Embedded {
     }
 
     fn resource_pools(&self) -> Arc<dyn AsRef<ResourcePools>> {
-        self.pools.current()
+        self.accounts.pools.current()
     }
 
     fn runs_pipelines(&self) -> bool {

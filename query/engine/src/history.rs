@@ -190,6 +190,16 @@ impl History {
         self.listing_for(sees, true)
     }
 
+    /// The statements that a session may see.
+    ///
+    /// # Errors
+    /// As [`History::listing`].
+    #[doc(hidden)]
+    pub fn visible_to(&self, auth: &crate::authorization::context::AuthContext<'_>) -> Result<RecordBatch> {
+        let sees_all = auth.sees_all_users();
+        self.listing_for(&|owner| sees_all || auth.is_user(owner), auth.is_administrator())
+    }
+
     /// As [`History::listing`]. Only an administrator sees the plans and counters of queries over tables that their user may not read.
     ///
     /// # Errors

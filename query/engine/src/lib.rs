@@ -60,7 +60,14 @@ mod writes;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::authorization::account::Account;
+    pub use crate::authorization::audit::log_login;
+    pub use crate::authorization::changes::check_privilege_names;
+    pub use crate::authorization::context::{AuthContext, INTERNAL_USER};
+    pub use crate::authorization::login::{Caller, admit};
+    pub use crate::authorization::passwords::{matching_hash, native_digest};
+    pub use crate::authorization::principal::Principal;
     pub use crate::authorization::requirements::Requirements;
+    pub use crate::authorization::statements::{definer_store, export_accounts, import_accounts, run_account_statement};
     pub use crate::ddl::schema::staged_definition;
     pub use crate::ddl::temporary::purge_temporary;
     pub use crate::ddl::variables::stores_session_function;
@@ -76,6 +83,7 @@ pub mod internal {
     pub use crate::store::small_write::{SmallOutcome, SmallPlan, SmallRun, SmallSource};
     pub use crate::store::statistics::StoreStatistics;
     pub use crate::transaction::recopied::recopied_error;
+    pub use stoa_catalog::internal::{AccountExport, Accounts};
 }
 
 #[cfg(feature = "backup")]

@@ -112,6 +112,8 @@ pub(crate) struct Dependencies {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Requirement {
     Read(String),
+    /// SELECT on at least these columns of a table.
+    Columns(String, Vec<String>),
     Lock(String),
 }
 

@@ -7,17 +7,16 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringViewArray};
 use parking_lot::Mutex;
-use stoa_admin::{DEFAULT_POOL, PoolCommand, PoolSetting, ResourcePools};
+use stoa_admin::{DEFAULT_POOL, PoolSetting, ResourcePools};
 
-use crate::cluster_store::ROOT;
 use crate::{Error, Outcome, Result, Store};
 
 const FILE: &str = "resource_pools.json";
 
 /// Whether the session's user may manage pools, and so use any of them.
 pub(crate) fn is_administrator(store: &dyn Store) -> bool {
-    !store.deployment().has_accounts()
-        || store.grants().iter().flat_map(|granted| &granted.privileges).any(|name| name == "CLUSTER")
+    let has_cluster = || store.grants().iter().flat_map(|granted| &granted.privileges).any(|name| name == "CLUSTER");
+    store.deployment().auth_context().map_or_else(has_cluster, |auth| auth.is_administrator())
 }
 
 /// Each pool with the values of [`PoolSetting::ALL`], the built-in one first.
@@ -69,15 +68,14 @@ impl PoolFile {
         self.current.lock().clone()
     }
 
-    pub fn apply(&self, command: &PoolCommand) -> Result<Outcome> {
-        if let PoolCommand::Assign { user, .. } = command
-            && !user.eq_ignore_ascii_case(ROOT)
-        {
-            return Err(Error::Invalid(format!("user '{user}' does not exist: the only user of a data directory is '{ROOT}'")));
-        }
+    /// Changes the pools, and writes them if they differ then.
+    pub fn update<T>(&self, change: impl FnOnce(&mut ResourcePools) -> Result<T>) -> Result<T> {
         let directory = self.directory.lock();
         let mut pools = (*self.current()).clone();
-        let message = pools.apply(command).map_err(Error::Invalid)?;
+        let done = change(&mut pools)?;
+        if pools == *self.current() {
+            return Ok(done);
+        }
         let path = directory.join(FILE);
         let replace = || {
             let temporary = path.with_extension("new");
@@ -89,6 +87,6 @@ impl PoolFile {
             File::open(&*directory)?.sync_all()
         };
         replace().map_err(|error| Error::Invalid(format!("cannot write {}: {error}", path.display())))?;
-        Ok(Outcome::Done(message))
+        Ok(done)
     }
 }

@@ -20,7 +20,8 @@ use stoa_plan::names::LocalName;
 use stoa_plan::{Literal, ParameterId, Query, TableStatistics};
 use stoa_sql::Optimize;
 
-use crate::cluster_store::single_node::SingleNode;
+use crate::authorization::principal::Principal;
+use crate::cluster_store::single_node::WITHOUT_ACCOUNTS;
 use crate::plan_cache::PlanTarget;
 use crate::retry::RetryLimit;
 use crate::{
@@ -74,6 +75,9 @@ pub trait Store: Send + Sync {
 
     /// What the session's user may do.
     fn grants(&self) -> Vec<Granted> {
+        if let Some(auth) = self.deployment().auth_context() {
+            return auth.granted();
+        }
         let all = ["SELECT", "INSERT", "UPDATE", "DELETE", "CREATE", "DROP", "ALTER"];
         vec![Granted { privileges: all.map(str::to_owned).to_vec(), ..Granted::default() }]
     }
@@ -122,7 +126,13 @@ pub trait Store: Send + Sync {
     /// Its users and other nodes. Unlike [`Store::cluster`], this lets callers treat all stores alike.
     #[doc(hidden)]
     fn deployment(&self) -> &dyn ClusterStore {
-        self.cluster().unwrap_or(&SingleNode)
+        self.cluster().unwrap_or_else(|| &*WITHOUT_ACCOUNTS)
+    }
+
+    /// The same database for the session of an authenticated user; `None` if the store has no accounts.
+    #[doc(hidden)]
+    fn for_principal(&self, _user: &str, _principal: Principal) -> Option<Arc<dyn Store>> {
+        None
     }
 
     /// Changes with every change of the catalog.
@@ -155,7 +165,11 @@ pub trait Store: Send + Sync {
     /// # Errors
     /// If there is no memory for them.
     fn ended_statements(&self) -> Result<Vec<NodeRows>> {
-        Ok(vec![NodeRows { address: String::new(), rows: self.history().listing(&|_| true)? }])
+        let rows = match self.deployment().auth_context() {
+            Some(auth) => self.history().visible_to(&auth),
+            None => self.history().listing(&|_| true),
+        };
+        Ok(vec![NodeRows { address: String::new(), rows: rows? }])
     }
 
     /// The metrics over the last hour of each node; without names all of them.

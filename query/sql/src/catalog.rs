@@ -65,6 +65,16 @@ pub trait Catalog: Send + Sync {
         let _ = name;
         Ok(())
     }
+    /// The columns of a stored table that the user may read, in lower case; `None` if it may read the whole table.
+    #[doc(hidden)]
+    fn readable_columns(&self, _table: &str) -> Option<Vec<String>> {
+        None
+    }
+    /// The value of `current_role()`.
+    #[doc(hidden)]
+    fn current_role(&self) -> String {
+        "NONE".to_owned()
+    }
     /// A table that is made when it is asked for, such as those of `information_schema`. It may have rows that are not `wanted`.
     ///
     /// # Errors

@@ -8,6 +8,7 @@ pub use crate::bind::{
 pub use crate::dialect::stored::{StoredRules, StoredSql};
 pub use crate::literals::LiteralRows;
 pub use crate::parameters::Parameters;
+pub use crate::statement::accounts::{AccountOptions, AccountStatement, Identified, Privileges, Roles, UserClause};
 pub use crate::statement::pipeline::StreamClauses;
 pub use crate::types::cast_types;
 pub use crate::variables::{

@@ -24,6 +24,8 @@ pub(crate) enum Input {
     Variable(Variable),
     /// `user()` in Stoa's dialect.
     User,
+    /// `current_role()`.
+    Role,
     LastInsertId,
 }
 

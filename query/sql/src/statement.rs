@@ -1,6 +1,7 @@
 //! The statements that a text may hold.
 
 mod access;
+pub(crate) mod accounts;
 mod change;
 mod copy;
 mod create;
@@ -235,6 +236,9 @@ pub enum Statement {
         /// The file whose unloaded bytes are skipped.
         file: String,
     },
+    /// A statement about users or roles that is no [`AdminCommand`].
+    #[doc(hidden)]
+    Accounts(Box<accounts::AccountStatement>),
 }
 
 /// What is done with a savepoint of a transaction, which has a name.
@@ -310,6 +314,7 @@ impl Statement {
                 std::iter::once(table).chain(renamed).collect()
             }
             Statement::Query(_)
+            | Statement::Accounts(_)
             | Statement::Explain { .. }
             | Statement::Copy(Copy::To { .. })
             | Statement::DropIndex { table: None, .. }
@@ -350,6 +355,7 @@ impl Statement {
             | Statement::Alter(_)
             | Statement::AlterKeys(..) => true,
             Statement::Admin(command) => command.effect() == Effect::Catalog,
+            Statement::Accounts(statement) => statement.access() == Access::Admin,
             Statement::Recycle(statement) => !matches!(statement, Recycle::Show(_)),
             Statement::Pipeline(statement) => statement.changes_catalog(),
             Statement::MaterializedView(statement) => !matches!(statement, MaterializedViewStatement::Refresh { .. }),

@@ -4,6 +4,8 @@ use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
+use sha1::{Digest, Sha1};
+
 /// Local files, protocol 4.1, a database in the login, and authentication plugins.
 const CAPABILITIES: u32 = 1 << 3 | 1 << 7 | 1 << 9 | 1 << 15 | 1 << 19;
 const TIMEOUT: Option<Duration> = Some(Duration::from_secs(120));
@@ -22,6 +24,32 @@ impl Connection {
         );
         assert_eq!(connection.result(), "");
         connection
+    }
+
+    /// Logs in by `mysql_native_password`, or returns the error.
+    pub fn with_password(address: &str, user: &str, password: &str) -> Result<Connection, String> {
+        let mut connection = Connection(TcpStream::connect(address).unwrap());
+        connection.0.set_read_timeout(TIMEOUT).unwrap();
+        let greeting = connection.read();
+        let rest = &greeting[1..].splitn(2, |byte| *byte == 0).nth(1).unwrap()[4..];
+        let (salt, hash) = ([&rest[..8], &rest[27..39]].concat(), Sha1::digest(password));
+        let mask = Sha1::new().chain_update(salt).chain_update(Sha1::digest(hash)).finalize();
+        let proof: Vec<u8> = hash.iter().zip(mask).map(|(byte, mask)| byte ^ mask).collect();
+        let login =
+            [&CAPABILITIES.to_le_bytes()[..], &[0; 28], user.as_bytes(), &[0, 20], &proof, b"stoa\0mysql_native_password\0"];
+        connection.write(1, &login.concat());
+        let mut reply = connection.read();
+        if reply[0] == 0xfe {
+            // The user is unknown or has the other method. An empty password ends that.
+            connection.write(3, &[]);
+            reply = connection.read();
+        }
+        match &reply[..] {
+            [0xff, low, high, text @ ..] => {
+                Err(format!("error {} {}", u16::from_le_bytes([*low, *high]), String::from_utf8_lossy(&text[6..])))
+            }
+            _ => Ok(connection),
+        }
     }
 
     /// Takes a level of `schedules.txt`.
@@ -78,7 +106,7 @@ impl Connection {
         is_silent
     }
 
-    /// The values of a result, separated by spaces, or `error CODE message`. Values must be shorter than 251 bytes.
+    /// The values of a result, separated by spaces, or `error CODE message`. Values must be shorter than 64 KiB.
     pub fn result(&mut self) -> String {
         self.read_result(|_| String::new())
     }
@@ -102,7 +130,11 @@ impl Connection {
                 mut row => {
                     while let [length, rest @ ..] = row {
                         let value;
-                        (value, row) = if *length == 0xfb { (&b"NULL"[..], rest) } else { rest.split_at(usize::from(*length)) };
+                        (value, row) = match *length {
+                            0xfb => (&b"NULL"[..], rest),
+                            0xfc => rest[2..].split_at(usize::from(u16::from_le_bytes([rest[0], rest[1]]))),
+                            length => rest.split_at(usize::from(length)),
+                        };
                         values.push(String::from_utf8_lossy(value).into_owned());
                     }
                 }

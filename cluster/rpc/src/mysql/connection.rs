@@ -14,7 +14,7 @@ use super::rounds::Socket;
 use super::tcp::Tcp;
 use super::threads::Slot;
 use super::wire::Wire;
-use super::{MySqlError, MySqlSession, Port, at_once};
+use super::{ClientError, MySqlError, MySqlSession, Port, at_once};
 use crate::listen::ENTRY;
 
 /// Bytes of a command: statements with their values.
@@ -30,7 +30,7 @@ pub(super) async fn serve(port: Arc<Port>, stream: TcpStream, slot: Slot, count:
     let Entered { stream, login, session, next } = entered;
     let (stream, session) = (Socket::new(stream), Arc::new(Mutex::new(session)));
     let connection = Connection { port, tcp, stream, incoming: Incoming::new(COMMAND_BYTES), session };
-    let admitted = slot.admit().await.map_err(|failure| MySqlError::new(ErrorCode::TooManyConnections, failure.message));
+    let admitted = slot.admit().await.map_err(|failure| MySqlError::new(ErrorCode::TooManyConnections, failure.message).into());
     // The client sees how its connection ends.
     let _ = connection.run(login, admitted, next, (from, number)).await;
 }
@@ -56,7 +56,7 @@ impl Connection {
     async fn run(
         mut self,
         mut login: stoa_mysql::Login,
-        admitted: Result<(), MySqlError>,
+        admitted: Result<(), ClientError>,
         next: u8,
         from: (std::net::IpAddr, u32),
     ) -> Result<(), Ended> {
@@ -75,7 +75,7 @@ impl Connection {
                 Err(error) => {
                     // What follows cannot be read.
                     let number = if matches!(error, stoa_mysql::Error::TooLarge { .. }) { self.skip_payload().await? } else { 1 };
-                    return self.answer(number, Err(MySqlError::new(error.code(), error.to_string()))).await;
+                    return self.answer(number, Err(MySqlError::new(error.code(), error.to_string()).into())).await;
                 }
             };
             match Command::read(&payload.bytes) {
@@ -84,7 +84,7 @@ impl Connection {
                     let mut out = Outgoing::new(payload.next);
                     let changed = match login.change_user(change) {
                         Ok(step) => authenticate(&self.port, &mut self.stream, &mut login, step, &mut out, from).await,
-                        Err(error) => Err(MySqlError::new(error.code(), error.to_string())),
+                        Err(error) => Err(MySqlError::new(error.code(), error.to_string()).into()),
                     };
                     let next = out.number();
                     self.stream.write_all(&out.take()).await?;
@@ -133,11 +133,11 @@ impl Connection {
     }
 
     /// Sends that something is done, or an error.
-    async fn answer(&mut self, number: u8, done: Result<(), MySqlError>) -> Result<(), Ended> {
+    async fn answer(&mut self, number: u8, done: Result<(), ClientError>) -> Result<(), Ended> {
         let mut out = Outgoing::new(number);
         match done {
             Ok(()) => stoa_mysql::summary(&mut out, &Summary::default(), Status::AUTOCOMMIT),
-            Err(error) => stoa_mysql::error(&mut out, error.code, &error.message),
+            Err(error) => stoa_mysql::internal::write_error(&mut out, error.number, &error.message),
         }
         self.stream.write_all(&out.take()).await?;
         self.flush().await

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use stoa_mysql::{Capabilities, ErrorCode, Greeting, Incoming, Login, Outgoing, Payload, Step};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
+use super::client_error::ClientError;
 use super::tcp::Tcp;
 use super::{MySqlClient, MySqlError, MySqlSession, Port};
 use crate::io::blocking;
@@ -67,7 +68,7 @@ pub(super) async fn log_in(port: &Arc<Port>, mut tcp: Tcp, from: IpAddr, number:
     let first = read(&mut tcp, 1).await;
     let first = match first {
         Ok(payload) => payload,
-        Err(error) => return refuse(&mut tcp, 2, &error).await,
+        Err(error) => return refuse(&mut tcp, 2, error.into()).await,
     };
     let mut out = Outgoing::new(first.next);
     let (mut stream, step): (Pin<Box<dyn Bytes>>, _) = match login.receive(&first.bytes, &mut out) {
@@ -75,7 +76,7 @@ pub(super) async fn log_in(port: &Arc<Port>, mut tcp: Tcp, from: IpAddr, number:
             let mut stream = port.security.tls.to_client(tcp).await?;
             let hello = match read(&mut stream, first.next).await {
                 Ok(payload) => payload,
-                Err(error) => return refuse(&mut stream, first.next, &error).await,
+                Err(error) => return refuse(&mut stream, first.next, error.into()).await,
             };
             out = Outgoing::new(hello.next);
             (stream, login.receive(&hello.bytes, &mut out))
@@ -83,10 +84,13 @@ pub(super) async fn log_in(port: &Arc<Port>, mut tcp: Tcp, from: IpAddr, number:
         step => (Box::pin(tcp), step),
     };
     let entered = match step {
-        Err(error) => Err(MySqlError::new(error.code(), error.to_string())),
-        Ok(_) if !login.is_encrypted() && !from.is_loopback() && !port.insecure => {
-            Err(MySqlError::new(ErrorCode::InsecureTransport, "remote clients must connect with TLS"))
-        }
+        Err(error) => Err(MySqlError::new(error.code(), error.to_string()).into()),
+        Ok(_) if !login.is_encrypted() && !from.is_loopback() && !port.insecure => Err(refused(
+            port,
+            &login,
+            from,
+            MySqlError::new(ErrorCode::InsecureTransport, "remote clients must connect with TLS"),
+        )),
         Ok(step) => authenticate(port, &mut stream, &mut login, step, &mut out, (from, number)).await,
     };
     // What the login has still to send goes before the last packet.
@@ -94,14 +98,14 @@ pub(super) async fn log_in(port: &Arc<Port>, mut tcp: Tcp, from: IpAddr, number:
     send(&mut stream, &mut out).await.ok()?;
     match entered {
         Ok(session) => Some(Entered { stream, login, session, next }),
-        Err(error) => refuse(&mut stream, next, &error).await,
+        Err(error) => refuse(&mut stream, next, error).await,
     }
 }
 
 /// Sends the last packet of a connection.
-async fn refuse<T>(stream: &mut (impl AsyncWrite + Unpin), number: u8, error: &MySqlError) -> Option<T> {
+async fn refuse<T>(stream: &mut (impl AsyncWrite + Unpin), number: u8, error: ClientError) -> Option<T> {
     let mut out = Outgoing::new(number);
-    stoa_mysql::error(&mut out, error.code, &error.message);
+    stoa_mysql::internal::write_error(&mut out, error.number, &error.message);
     let _ = send(stream, &mut out).await;
     None
 }
@@ -114,7 +118,7 @@ pub(super) async fn authenticate(
     first: Step,
     out: &mut Outgoing,
     (from, connection): (IpAddr, u32),
-) -> Result<Box<dyn MySqlSession>, MySqlError> {
+) -> Result<Box<dyn MySqlSession>, ClientError> {
     let mut step = first;
     let password = loop {
         step = match step {
@@ -135,12 +139,15 @@ pub(super) async fn authenticate(
                 let password = blocking(move || Ok(port.key()?.decrypt(&bytes, &salt))).await.map_err(of_node)?;
                 password.map_or(Step::Refused, Step::Password)
             }
-            Step::Password(password) => break Some(String::from_utf8(password).map_err(|_| denied(login, from))?),
+            Step::Password(password) => break Some(String::from_utf8(password).map_err(|_| denied(port, login, from))?),
             Step::Proved => break None,
-            Step::Refused => return Err(denied(login, from)),
+            Step::Refused if port.service.old_digest(&login.response().user).is_some_and(|old| login.proves_other(&old)) => {
+                break None;
+            }
+            Step::Refused => return Err(denied(port, login, from)),
             Step::NoMethod | Step::Tls => {
                 let what = "the client does not support caching_sha2_password: upgrade the client";
-                return Err(MySqlError::new(ErrorCode::OldClient, what));
+                return Err(refused(port, login, from, MySqlError::new(ErrorCode::OldClient, what)));
             }
         };
     };
@@ -155,7 +162,7 @@ pub(super) async fn authenticate(
         from,
     };
     let port = port.clone();
-    let entered = blocking(move || Ok(port.service.enter(client))).await;
+    let entered = blocking(move || Ok(port.service.log_in(client))).await;
     let mut session = entered.map_err(of_node)??;
     session.greet(login.response());
     Ok(session)
@@ -165,6 +172,12 @@ fn of_node(failure: crate::Failure) -> MySqlError {
     MySqlError::new(ErrorCode::TooManyConnections, failure.message)
 }
 
-fn denied(login: &Login, from: IpAddr) -> MySqlError {
-    MySqlError::new(ErrorCode::AccessDenied, format!("Access denied for user '{}'@'{from}'", login.response().user))
+fn refused(port: &Port, login: &Login, from: IpAddr, error: MySqlError) -> ClientError {
+    port.service.refused(&login.response().user, from, &error.message);
+    error.into()
+}
+
+fn denied(port: &Port, login: &Login, from: IpAddr) -> ClientError {
+    let message = format!("Access denied for user '{}'@'{from}'", login.response().user);
+    refused(port, login, from, MySqlError::new(ErrorCode::AccessDenied, message))
 }

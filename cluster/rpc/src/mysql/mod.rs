@@ -3,6 +3,7 @@
 //! The service is a trait of blocking calls, as the others. Idle connections wait on I/O threads, which also run the commands that wait for
 //! nothing. For any other command, a connection is [lent](loan) to a thread that may block.
 
+pub(crate) mod client_error;
 mod connection;
 mod file;
 mod loan;
@@ -22,6 +23,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use stoa_mysql::{Capabilities, Digest, ErrorCode, Outgoing, PasswordKey, Payload};
 
+use self::client_error::ClientError;
 use self::wire::Wire;
 use crate::io::gone;
 use crate::listen::{Calls, accept_on, lacks_for_clients};
@@ -87,6 +89,25 @@ pub trait MySqlService: Send + Sync {
     /// # Errors
     /// If user and password do not fit, or there is no such database.
     fn enter(&self, client: MySqlClient) -> std::result::Result<Box<dyn MySqlSession>, MySqlError>;
+
+    /// As [`MySqlService::enter`], with all error numbers.
+    ///
+    /// # Errors
+    /// As [`MySqlService::enter`].
+    #[doc(hidden)]
+    fn log_in(&self, client: MySqlClient) -> std::result::Result<Box<dyn MySqlSession>, ClientError> {
+        Ok(self.enter(client)?)
+    }
+
+    /// The digest for `mysql_native_password` of a second password that the user has.
+    #[doc(hidden)]
+    fn old_digest(&self, _user: &str) -> Option<[u8; 20]> {
+        None
+    }
+
+    /// Learns of a login that failed before it reached [`MySqlService::log_in`].
+    #[doc(hidden)]
+    fn refused(&self, _user: &str, _from: IpAddr, _reason: &str) {}
 }
 
 /// The session of a client. Its commands come one at a time.

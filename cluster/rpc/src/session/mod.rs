@@ -31,6 +31,21 @@ pub trait CoordinatorService: Send + Sync {
         Err(crate::Failure::new(crate::FailureKind::Retryable, "this coordinator has no diagnostic sessions"))
     }
 
+    /// A session for a client at this address, by [`CoordinatorService::enter`] or as a last resort.
+    ///
+    /// # Errors
+    /// As [`CoordinatorService::enter`].
+    #[doc(hidden)]
+    fn log_in(
+        &self,
+        login: &Login,
+        knows_secret: bool,
+        is_last_resort: bool,
+        _from: std::net::IpAddr,
+    ) -> Result<Arc<dyn SessionService>> {
+        if is_last_resort { self.enter_last_resort(login, knows_secret) } else { self.enter(login, knows_secret) }
+    }
+
     /// What it offers to other coordinators.
     fn peer(&self) -> Arc<dyn PeerService>;
 }

@@ -66,10 +66,10 @@ impl GateServer {
     /// Logs in. Checking a password is expensive: it waits for a permit before it takes a thread.
     async fn log_in(&self, login: Login, knows_secret: bool, is_last_resort: bool) -> Result<SessionServer> {
         let permit = self.logins[usize::from(knows_secret)].clone().acquire_owned().await.map_err(|_| gone())?;
-        let (service, lost) = (self.service.clone(), login.lost);
+        let (service, lost, from) = (self.service.clone(), login.lost, self.handshake.caller_ip());
         let session = blocking(move || {
             let _permit = permit;
-            if is_last_resort { service.enter_last_resort(&login, knows_secret) } else { service.enter(&login, knows_secret) }
+            service.log_in(&login, knows_secret, is_last_resort, from)
         })
         .await?;
         self.handshake.admit(Role::Client)?;

@@ -7,9 +7,9 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use stoa_catalog::{Catalog, Privilege, Scope};
+use stoa_catalog::internal::{Accounts, Permit};
 use stoa_columnstore::decode_definition;
-use stoa_engine::internal::Account;
+use stoa_engine::internal::{Account, Principal};
 use stoa_engine::{DdlLocks, RecycleBin, Result, Store};
 use stoa_exec::CancelToken;
 use stoa_replication::internal::Periods;
@@ -20,7 +20,6 @@ use super::changes::decode_change;
 use crate::ClusterAdmin;
 use crate::admin::leader::leader_term;
 use crate::cluster::{Cluster, Shared};
-use crate::principal::Principal;
 
 /// How often a renewal looks whether its call was dropped.
 const POLL: Duration = Duration::from_millis(10);
@@ -40,7 +39,7 @@ struct Lease {
     principal: Arc<Principal>,
     renewed: Mutex<Instant>,
     /// The privileges on which the statement may have relied.
-    grants: Mutex<Vec<(Privilege, Scope)>>,
+    grants: Mutex<Vec<Permit>>,
     /// The database and the names of each lock.
     held: Mutex<Vec<(String, Vec<String>)>>,
 }
@@ -77,13 +76,13 @@ impl DdlLeases {
             return Ok(DdlOutcome::Refused);
         };
         shared.admin.confirm()?;
-        let (catalog, id) = (shared.admin.catalog(), RandomState::new().hash_one(term).max(1));
+        let (accounts, id) = (crate::accounts::current(&shared.admin).1, RandomState::new().hash_one(term).max(1));
         let lease = Lease {
             locks: self.locks.clone(),
             term,
-            principal: Arc::new(Principal::logged_in(&catalog, &request.user)),
+            principal: Arc::new(Principal::logged_in(&accounts, &request.user).with_all_roles(&accounts, &request.user)),
             renewed: Mutex::new(Instant::now()),
-            grants: Mutex::new(grants(&catalog, &request.user)),
+            grants: Mutex::new(grants(&accounts, &request.user)),
             held: Mutex::default(),
         };
         self.leases.lock().insert(id, Arc::new(lease));
@@ -96,7 +95,12 @@ impl DdlLeases {
         let store = Cluster::named(database, user, shared).with_principal(lease.principal.clone());
         let is_revoked = || {
             let auth = store.auth();
-            !lease.grants.lock().iter().all(|(privilege, scope)| auth.may(*privilege, scope))
+            let has_column =
+                |permit: &Permit, column: String| auth.columns(Some(permit.right.basic()), &permit.scope).contains(&column);
+            let grants = lease.grants.lock();
+            !grants.iter().all(|permit| {
+                auth.has(permit.right, &permit.scope) || permit.column.clone().is_some_and(|column| has_column(permit, column))
+            })
         };
         match step {
             DdlStep::Begin | DdlStep::End => return Ok(self.end(*id)),
@@ -123,7 +127,7 @@ impl DdlLeases {
             DdlStep::PurgeDatabase(name) => store.purge_database(name)?,
         }
         // Grants follow the objects that the step has renamed or dropped.
-        *lease.grants.lock() = grants(&shared.admin.catalog(), user);
+        *lease.grants.lock() = grants(&crate::accounts::current(&shared.admin).1, user);
         Ok(DdlOutcome::Done)
     }
 
@@ -145,7 +149,8 @@ impl DdlLeases {
     }
 }
 
-fn grants(catalog: &Catalog, user: &str) -> Vec<(Privilege, Scope)> {
-    let granted = catalog.user(user).map(|user| user.grants.list()).unwrap_or_default();
-    granted.into_iter().flat_map(|(scope, all)| all.into_iter().map(move |privilege| (privilege, scope.clone()))).collect()
+/// Those of a user and of all of its roles.
+fn grants(accounts: &Accounts, user: &str) -> Vec<Permit> {
+    let grantees = std::iter::once(user).chain(accounts.with_nested(accounts.details(user).roles.keys()));
+    grantees.flat_map(|grantee| accounts.permits(grantee)).filter(Permit::is_live).collect()
 }

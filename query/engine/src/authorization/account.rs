@@ -1,7 +1,11 @@
 //! What authorization needs to know of a user.
 
+use std::collections::BTreeSet;
+
+use stoa_catalog::internal::Right;
 use stoa_catalog::{Privilege, Scope};
 use stoa_plan::names::TableName;
+use stoa_sql::internal::AccountStatement;
 
 use crate::Result;
 
@@ -15,6 +19,24 @@ pub trait Account {
 
     /// Whether the user has a privilege.
     fn may(&self, privilege: Privilege, scope: &Scope) -> bool;
+
+    /// Whether the user has a right, or the privilege that includes it.
+    fn has(&self, right: Right, scope: &Scope) -> bool;
+
+    /// The columns of a table, in lower case, on which the user has a column privilege; `None`: any privilege.
+    fn columns(&self, privilege: Option<Privilege>, table: &Scope) -> BTreeSet<String>;
+
+    /// Checks a privilege on a table, or else on these columns of it. An empty list stands for all.
+    ///
+    /// # Errors
+    /// If it is missing.
+    fn check_columns(&self, privilege: Privilege, table: &str, columns: &[String]) -> Result<()>;
+
+    /// Checks a statement about accounts.
+    ///
+    /// # Errors
+    /// As [`Account::check`].
+    fn check_accounts(&self, statement: &AccountStatement) -> Result<()>;
 
     /// Whether the user has any privilege there, and so may know that it exists.
     fn sees(&self, scope: &Scope) -> bool;
@@ -41,7 +63,5 @@ pub trait Account {
     ///
     /// # Errors
     /// As [`Account::check`].
-    fn check_table(&self, privilege: Privilege, name: &str) -> Result<()> {
-        self.check(privilege, &self.table(name))
-    }
+    fn check_table(&self, privilege: Privilege, name: &str) -> Result<()>;
 }

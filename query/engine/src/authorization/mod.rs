@@ -1,13 +1,26 @@
-//! Privilege checks. Only clusters have users; the binder checks the tables that a statement reads.
+//! Accounts and privilege checks, for clusters and data directories alike. The binder checks the tables and columns that a statement reads.
 
 pub(crate) mod account;
+pub(crate) mod audit;
+pub(crate) mod changes;
+pub(crate) mod context;
+pub(crate) mod directory;
+pub(crate) mod listing;
+pub(crate) mod login;
+pub(crate) mod passwords;
+mod pipelines;
+pub(crate) mod principal;
 pub(crate) mod requirements;
+pub(crate) mod statements;
 
 use stoa_exec::Progress;
 use stoa_plan::Query;
 use stoa_sql::Statement;
 
 use crate::{Result, Store};
+
+/// The user that every data directory has.
+pub(crate) const ROOT: &str = "root";
 
 /// Checks what the user of a store may do.
 pub(crate) struct Authorizer<'a> {
@@ -23,6 +36,17 @@ impl Authorizer<'_> {
     /// Checks that the user may read a stored table or view.
     pub(crate) fn check_read(&self, name: &str) -> Result<()> {
         self.store.deployment().check_read(name)
+    }
+
+    /// The columns of a stored table that the user may read, in lower case; `None`: the whole table.
+    pub(crate) fn readable_columns(&self, table: &str) -> Option<Vec<String>> {
+        self.store.deployment().auth_context()?.readable_columns(table)
+    }
+
+    /// Whether lists name a column of a table.
+    pub(crate) fn lists_columns(&self, table: &str) -> impl Fn(&str) -> bool + use<> {
+        let listed = self.store.deployment().auth_context().and_then(|auth| auth.listed_columns(table));
+        move |column| listed.as_ref().is_none_or(|listed| listed.contains(&column.to_lowercase()))
     }
 
     /// Checks that the user may lock rows of a table.

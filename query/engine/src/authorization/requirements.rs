@@ -1,10 +1,12 @@
 //! The privileges that each statement requires. The store only says which ones an [`Account`] has.
 
-use stoa_admin::{AdminCommand, LockScope, UserCommand};
+use stoa_admin::{AdminCommand, LockScope};
+use stoa_catalog::internal::Right;
 use stoa_catalog::{Privilege, Scope};
 use stoa_plan::names::TableName;
+use stoa_sql::internal::AccountStatement;
 use stoa_sql::{
-    AlterTable, ColumnDef, Computed, Copy, CreateTable, DroppedKind, MaterializedViewStatement, Merge, OnDuplicate,
+    AlterTable, ColumnDef, Computed, Copy, CopyFrom, CreateTable, DroppedKind, MaterializedViewStatement, Merge, OnDuplicate,
     PipelineStatement, Recycle, Show, Shown, Statement,
 };
 
@@ -38,18 +40,21 @@ impl Requirements<'_> {
             | Statement::DropSequence { names, .. } => {
                 names.iter().try_for_each(|name| self.account.check_table(Privilege::Drop, name))
             }
-            Statement::Insert(insert) => self.check_added(&insert.table, insert.on_duplicate),
-            Statement::Update(update) => self.account.check_table(Privilege::Update, &update.table),
+            Statement::Insert(insert) => {
+                self.check_added(&insert.table, &insert.columns, insert.on_duplicate, insert.updated_columns())
+            }
+            Statement::Update(update) => self.account.check_columns(Privilege::Update, &update.table, &update.assigned),
             Statement::Delete(delete) => self.account.check_table(Privilege::Delete, &delete.table),
             Statement::Merge(merge) => self.check_merge(merge),
             Statement::Truncate { table } => self.account.check_table(Privilege::Drop, table),
+            Statement::Alter(alter) if alter.more.is_empty() && is_about_indexes(&alter.change) => {
+                self.check_indexes(&alter.table)
+            }
             Statement::Alter(alter) | Statement::AlterKeys(alter, _) => {
                 self.account.check_table(Privilege::Alter, &alter.table)?;
                 std::iter::once(&alter.change).chain(&alter.more).try_for_each(|change| self.check_alter(&alter.table, change))
             }
-            Statement::DropIndex { table, .. } => {
-                table.iter().try_for_each(|table| self.account.check_table(Privilege::Alter, table))
-            }
+            Statement::DropIndex { table, .. } => table.iter().try_for_each(|table| self.check_indexes(table)),
             Statement::RenameTables(pairs) => self.check_renames(pairs),
             Statement::DropTemporaryTable { .. } => Ok(()),
             Statement::CheckTable { tables } => {
@@ -64,12 +69,13 @@ impl Requirements<'_> {
             Statement::Kill { .. } | Statement::LeaveOut { .. } | Statement::SetTimeZone { .. } | Statement::Session(_) => Ok(()),
             Statement::ShowMergeStatus { table: Some(table) } => self.check_described(table),
             Statement::ShowMergeStatus { table: None } => self.account.check(Privilege::Cluster, &Scope::Everywhere),
-            Statement::Describe { name } => self.check_described(name),
+            Statement::Describe { name } => self.check_listed_columns(name),
             Statement::Show(show) => self.check_show(show),
-            Statement::Copy(Copy::From(load)) => self.check_added(&load.table, load.on_duplicate),
+            Statement::Copy(Copy::From(load)) => self.check_copy(load),
             // What they do with files is checked when these are opened.
             Statement::Copy(Copy::To { .. }) | Statement::DescribeFile(_) => Ok(()),
             Statement::Admin(command) => self.check_command(command),
+            Statement::Accounts(statement) => self.account.check_accounts(statement),
             Statement::Recycle(statement) => self.check_recycle(statement),
             Statement::Pipeline(statement) => self.check_pipeline_statement(statement),
             // The privileges depend on the stored pipeline.
@@ -77,8 +83,28 @@ impl Requirements<'_> {
         }
     }
 
+    /// Checks a right. The error names the basic privilege, which tools know.
+    fn check_right(&self, right: Right, scope: &Scope) -> Result<()> {
+        if self.account.has(right, scope) { Ok(()) } else { self.account.check(right.basic(), scope) }
+    }
+
+    fn check_indexes(&self, table: &str) -> Result<()> {
+        self.check_right(Right::Index, &self.account.table(table))
+    }
+
+    fn check_copy(&self, load: &CopyFrom) -> Result<()> {
+        let columns: Vec<String> = load.columns.iter().filter(|name| !name.starts_with('@')).cloned().collect();
+        self.check_added(&load.table, &columns, load.on_duplicate, &[])
+    }
+
+    /// With column privileges, the list has only those columns.
+    fn check_listed_columns(&self, table: &str) -> Result<()> {
+        self.check_described(table)
+            .or_else(|refusal| self.account.columns(None, &self.account.table(table)).first().map(drop).ok_or(refusal))
+    }
+
     fn check_create_view(&self, name: &str, or_replace: bool) -> Result<()> {
-        self.account.check(Privilege::Create, &self.place(name))?;
+        self.check_right(Right::CreateView, &self.place(name))?;
         if or_replace && self.account.has_relation(name) { self.account.check_table(Privilege::Drop, name) } else { Ok(()) }
     }
 
@@ -112,7 +138,9 @@ impl Requirements<'_> {
         if table.or_replace && (!TableName::decode(&table.name).is_temporary() || self.account.has_relation(&table.name)) {
             self.account.check_table(Privilege::Drop, &table.name)?;
         }
-        self.account.check(Privilege::Create, &self.place(&table.name))?;
+        let is_temporary = TableName::decode(&table.name).is_temporary();
+        let right = if is_temporary { Right::CreateTemporaryTables } else { Right::Basic(Privilege::Create) };
+        self.check_right(right, &self.place(&table.name))?;
         table.columns.iter().try_for_each(|column| self.check_column(column))?;
         table.like.as_ref().map_or(Ok(()), |like| self.check_described(&like.table))
     }
@@ -199,7 +227,18 @@ impl Requirements<'_> {
 
     fn check_show(&self, show: &Show) -> Result<()> {
         match show.what {
-            Shown::Columns | Shown::Keys | Shown::CreateTable | Shown::CreateView | Shown::CreateMaterializedView => {
+            Shown::Columns => show.table.as_ref().map_or(Ok(()), |table| self.check_listed_columns(table)),
+            Shown::CreateTable | Shown::CreateView | Shown::CreateMaterializedView
+                if let Some(view) = &show.table
+                    && self.account.has_view(view)
+                    && self.account.has(Right::ShowView, &self.account.table(view)) =>
+            {
+                Ok(())
+            }
+            Shown::Grants => self
+                .account
+                .check_accounts(&AccountStatement::ShowGrants(show.table.clone().filter(|name| !name.is_empty()), vec![])),
+            Shown::Keys | Shown::CreateTable | Shown::CreateView | Shown::CreateMaterializedView => {
                 show.table.as_ref().map_or(Ok(()), |table| self.check_described(table))
             }
             // These list only what the user may see.
@@ -220,30 +259,26 @@ impl Requirements<'_> {
             | Shown::Procedures
             | Shown::Functions
             | Shown::ProcessList
-            | Shown::Grants
             | Shown::CreateDatabase => Ok(()),
         }
     }
 
-    fn check_added(&self, table: &str, on_duplicate: OnDuplicate) -> Result<()> {
-        self.account.check_table(Privilege::Insert, table)?;
+    /// An empty list of columns stands for all.
+    fn check_added(&self, table: &str, columns: &[String], on_duplicate: OnDuplicate, updated: &[String]) -> Result<()> {
+        self.account.check_columns(Privilege::Insert, table, columns)?;
         match on_duplicate {
             OnDuplicate::Refuse | OnDuplicate::Skip => Ok(()),
             OnDuplicate::Replace => self.account.check_table(Privilege::Delete, table),
-            OnDuplicate::Update => self.account.check_table(Privilege::Update, table),
+            OnDuplicate::Update => self.account.check_columns(Privilege::Update, table, updated),
         }
     }
 
     fn check_merge(&self, merge: &Merge) -> Result<()> {
-        let clauses = [
-            (Privilege::Insert, merge.inserts),
-            (Privilege::Update, !merge.assigned.is_empty()),
-            (Privilege::Delete, merge.deletes),
-        ];
-        clauses
-            .into_iter()
-            .filter(|(_, there)| *there)
-            .try_for_each(|(privilege, _)| self.account.check_table(privilege, &merge.table))
+        merge.inserted.iter().try_for_each(|columns| self.account.check_columns(Privilege::Insert, &merge.table, columns))?;
+        if !merge.assigned.is_empty() {
+            self.account.check_columns(Privilege::Update, &merge.table, &merge.assigned)?;
+        }
+        if merge.deletes { self.account.check_table(Privilege::Delete, &merge.table) } else { Ok(()) }
     }
 
     /// The columns of a table are visible to users that may read or fill it.
@@ -271,8 +306,7 @@ impl Requirements<'_> {
                 let of = Scope::Database(if database.is_empty() { self.account.database() } else { database }.to_owned());
                 if self.account.sees(&of) { Ok(()) } else { self.account.check(Privilege::Select, &of) }
             }
-            AdminCommand::User(UserCommand::SetPassword { name, .. }) if name.eq_ignore_ascii_case(self.account.user()) => Ok(()),
-            AdminCommand::User(UserCommand::Grants { user }) if user.is_empty() => Ok(()),
+            AdminCommand::User(command) => self.account.check_accounts(&AccountStatement::of_command(command)),
             AdminCommand::ResourcePools => Ok(()),
             // Their lists have only what the user may see.
             AdminCommand::Databases | AdminCommand::ProcessList | AdminCommand::KillQuery { .. } => Ok(()),
@@ -303,8 +337,7 @@ impl Requirements<'_> {
             | AdminCommand::Backup { .. }
             | AdminCommand::Restore { .. }
             | AdminCommand::Backups(_)
-            | AdminCommand::ResourcePool(_)
-            | AdminCommand::User(_) => self.account.check(Privilege::Cluster, &Scope::Everywhere),
+            | AdminCommand::ResourcePool(_) => self.account.check(Privilege::Cluster, &Scope::Everywhere),
         }
     }
 
@@ -327,7 +360,8 @@ impl Requirements<'_> {
     /// As [`Account::check`].
     pub fn check_load(&self, table: &str, on_duplicate: OnDuplicate) -> Result<()> {
         self.account.check(Privilege::File, &Scope::Everywhere)?;
-        self.check_added(table, on_duplicate)
+        self.account.check_table(Privilege::Insert, table)?;
+        self.check_added(table, &[], on_duplicate, &[])
     }
 
     /// FOR UPDATE needs UPDATE or DELETE.
@@ -335,7 +369,10 @@ impl Requirements<'_> {
     /// # Errors
     /// As [`Account::check`].
     pub fn check_row_locks(&self, table: &str) -> Result<()> {
-        self.account.check_table(Privilege::Delete, table).or_else(|_| self.account.check_table(Privilege::Update, table))
+        let scope = self.account.table(table);
+        let changes =
+            self.account.may(Privilege::Delete, &scope) || !self.account.columns(Some(Privilege::Update), &scope).is_empty();
+        if changes { Ok(()) } else { self.account.check(Privilege::Update, &scope) }
     }
 
     /// A table lock needs a privilege that changes its rows, and the global lock needs CLUSTER.
@@ -351,7 +388,14 @@ impl Requirements<'_> {
         if self.account.may(Privilege::Insert, &scope) || self.account.may(Privilege::Delete, &scope) {
             Ok(())
         } else {
-            self.account.check(Privilege::Update, &scope)
+            self.check_right(Right::LockTables, &scope)
         }
+    }
+}
+
+fn is_about_indexes(change: &AlterTable) -> bool {
+    match change {
+        AlterTable::IfNeeded(change) => is_about_indexes(change),
+        change => matches!(change, AlterTable::AddIndex(_) | AlterTable::DropIndex(_)),
     }
 }

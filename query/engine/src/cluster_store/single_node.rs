@@ -1,59 +1,80 @@
-//! The answers of a store that is not a cluster: its only user may do everything, and it has no other node to ask or wait for.
+//! The answers of a store that is not a cluster: it has no other node to ask or wait for.
 
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
-use stoa_admin::TableLock;
-use stoa_columnstore::PipelineDef;
+use stoa_catalog::internal::{AccountChange, Accounts, Objects};
+use stoa_catalog::{Catalog, Privilege, Scope};
 use stoa_exec::CancelToken;
 use stoa_plan::{Query, ScanSource};
 use stoa_sql::{SessionNames, Statement};
 
-use super::{ClusterStore, PipelineAccess, SequenceAccess};
+use super::ClusterStore;
+use crate::authorization::ROOT;
+use crate::authorization::account::Account;
+use crate::authorization::context::AuthContext;
+use crate::authorization::directory::DirectoryAccounts;
+use crate::authorization::principal::Principal;
+use crate::authorization::statements::no_accounts;
+use crate::databases::FIRST;
 use crate::{Error, FileAccess, Outcome, Result};
 
 /// See the module.
-pub(crate) struct SingleNode;
+#[derive(Clone)]
+pub(crate) struct SingleNode {
+    /// `None` for a store of another crate, which has no users.
+    directory: Option<Arc<DirectoryAccounts>>,
+    user: Arc<str>,
+    principal: Arc<Principal>,
+    database: Arc<str>,
+}
+
+/// That of a store that is no data directory.
+pub(crate) static WITHOUT_ACCOUNTS: LazyLock<SingleNode> = LazyLock::new(|| SingleNode::of_owner(None));
+
+impl SingleNode {
+    /// For whoever has opened the store.
+    pub fn of_owner(directory: Option<Arc<DirectoryAccounts>>) -> SingleNode {
+        SingleNode { directory, user: ROOT.into(), principal: Arc::new(Principal::owner()), database: FIRST.into() }
+    }
+
+    pub fn for_principal(&self, user: &str, principal: Principal) -> SingleNode {
+        SingleNode { user: user.into(), principal: Arc::new(principal), ..self.clone() }
+    }
+
+    pub fn on(&self, database: &str) -> SingleNode {
+        SingleNode { database: database.into(), ..self.clone() }
+    }
+
+    pub fn auth(&self) -> AuthContext<'_> {
+        let (accounts, objects): (Arc<Accounts>, Arc<dyn Objects>) = match &self.directory {
+            Some(directory) => (directory.current(), directory.clone()),
+            None => (Arc::default(), Arc::new(Catalog::default())),
+        };
+        AuthContext { accounts, objects, user: &self.user, database: &self.database, principal: &self.principal }
+    }
+}
 
 impl ClusterStore for SingleNode {
-    fn check(&self, _: &Statement) -> Result<()> {
-        Ok(())
+    fn auth_context(&self) -> Option<AuthContext<'_>> {
+        Some(self.auth())
     }
 
-    fn check_read(&self, _: &str) -> Result<()> {
-        Ok(())
+    fn change_accounts(&self, changes: Vec<AccountChange>) -> Result<()> {
+        self.directory.as_ref().ok_or_else(no_accounts)?.change(&changes)
     }
 
-    fn check_insert(&self, _: &str) -> Result<()> {
-        Ok(())
+    fn check(&self, statement: &Statement) -> Result<()> {
+        let auth = self.auth();
+        if auth.may_everything() { Ok(()) } else { auth.requirements().check_statement(statement) }
     }
 
-    fn check_ttl(&self, _: &str) -> Result<()> {
-        Ok(())
+    fn check_read(&self, name: &str) -> Result<()> {
+        self.auth().check_table(Privilege::Select, name)
     }
 
-    fn check_pipeline(&self, _: &PipelineDef, _: PipelineAccess) -> Result<()> {
-        Ok(())
-    }
-
-    fn check_lock(&self, _: &str) -> Result<()> {
-        Ok(())
-    }
-
-    fn check_table_lock(&self, _: &TableLock) -> Result<()> {
-        Ok(())
-    }
-
-    fn check_login(&self) -> Result<()> {
-        Ok(())
-    }
-
-    fn check_sequence(&self, _: &str, _: SequenceAccess) -> Result<()> {
-        Ok(())
-    }
-
-    fn may_use_internal_names(&self) -> bool {
-        true
+    fn check_ttl(&self, table: &str) -> Result<()> {
+        self.auth().check_table(Privilege::Delete, table)
     }
 
     fn stores_native_types(&self) -> bool {
@@ -69,7 +90,7 @@ impl ClusterStore for SingleNode {
     }
 
     fn file_access(&self, of_session: &FileAccess) -> Result<FileAccess> {
-        Ok(of_session.clone())
+        self.auth().check(Privilege::File, &Scope::Everywhere).map(|()| of_session.clone())
     }
 
     fn local_scan_source(&self) -> ScanSource {
@@ -81,11 +102,16 @@ impl ClusterStore for SingleNode {
     }
 
     fn session(&self) -> SessionNames {
-        SessionNames::default()
+        SessionNames { user: self.has_accounts().then(|| self.user_name()), ..SessionNames::default() }
     }
 
-    fn lists(&self, _: &str) -> bool {
-        true
+    fn user_name(&self) -> String {
+        self.user.to_string()
+    }
+
+    fn lists(&self, name: &str) -> bool {
+        let auth = self.auth();
+        auth.may_everything() || auth.sees(&auth.table(name))
     }
 
     fn leave_out(&self, _: bool) -> Result<String> {
@@ -97,7 +123,7 @@ impl ClusterStore for SingleNode {
     }
 
     fn has_accounts(&self) -> bool {
-        false
+        self.directory.as_ref().is_some_and(|directory| !directory.current().users.is_empty())
     }
 
     fn has_leaves(&self) -> bool {

@@ -1,12 +1,11 @@
-//! Logs DDL and administrative statements with their user, once, on the node that the client is connected to.
-//!
-//! Every field is a string value, which the log formats quote and escape. So no name can forge a line or a field.
+//! The text of DDL and administrative statements for the audit log.
 
 use stoa_admin::AdminCommand;
 use stoa_sql::{Access, CreateTable, Statement, quote_identifier, redact_statement};
 
 use super::Ddl;
-use crate::{Error, Result};
+use crate::Result;
+use crate::authorization::audit;
 
 /// Characters of CREATE TABLE AS that are logged; its query may contain any amount of data.
 const MAX_QUERY_CHARS: usize = 4096;
@@ -30,19 +29,14 @@ impl Ddl<'_> {
         if deployment.is_forwarded() {
             return;
         }
-        let user = deployment.user_name();
         let sql = match statement {
             // In the canonical form a password is always a string after IDENTIFIED.
             Statement::Admin(command @ AdminCommand::User(_)) => redact_statement(&command.sql()),
             Statement::CreateTableAs { .. } => redact_statement(text).chars().take(MAX_QUERY_CHARS).collect(),
             _ => redact_statement(text),
         };
-        let outcome = match result {
-            Ok(_) => "done",
-            Err(error) if error.kind() == stoa_error::FailureKind::Denied => "denied",
-            Err(Error::Unknown(_)) => "unknown",
-            Err(_) => "failed",
-        };
-        tracing::info!(user, database = self.writes.store().database_name(), outcome, sql, "DDL");
+        // Quoted names after a password are masked too.
+        let accounts = statement.about_accounts().map(|statement| statement.grantees().join(", "));
+        audit::log_statement(self.writes.store(), &self.writes.cx().activity, &sql, accounts.as_deref(), result);
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use stoa_catalog::internal::ObjectChange;
 use stoa_columnstore::internal::reserve_of;
 use stoa_plan::names::{DroppedName, TableName};
 
@@ -41,11 +42,14 @@ impl RecycleBin for Embedded {
     }
 
     fn rename_database(&self, from: &str, to: &str) -> Result<()> {
-        databases::rename(self.database(), from, to)
+        let change = ObjectChange::Database { from: from.to_lowercase(), to: Some(to.to_lowercase()) };
+        self.node.auth().check_recovery(from, to)?;
+        self.accounts.commit_schema(databases::rename(self.database(), from, to)?, Some(&change))
     }
 
     fn purge_database(&self, name: &str) -> Result<()> {
-        databases::purge(self.database(), name)
+        let change = ObjectChange::Database { from: name.to_lowercase(), to: None };
+        self.accounts.commit_schema(databases::purge(self.database(), name)?, Some(&change))
     }
 }
 

@@ -9,6 +9,7 @@ use stoa_sql::internal::StoredSql;
 use super::types::MySqlType;
 use super::{CATALOG, CHARACTERS, NAME, Row, Rows, Source, TABLES, collation_name, defaults, number, text, texts, typed, yes_no};
 use crate::Result;
+use crate::authorization::Authorizer;
 
 pub(super) const COLUMNS: &str = "TABLE_CATALOG TABLE_SCHEMA TABLE_NAME COLUMN_NAME #ORDINAL_POSITION COLUMN_DEFAULT IS_NULLABLE \
     DATA_TYPE #CHARACTER_MAXIMUM_LENGTH #CHARACTER_OCTET_LENGTH #NUMERIC_PRECISION #NUMERIC_SCALE #DATETIME_PRECISION \
@@ -42,7 +43,8 @@ pub(super) fn columns(source: &Source<'_>) -> Rows {
     }
     for table in source.tables()? {
         let keys = table.def.declared_keys();
-        for (at, column) in table.def.columns.iter().enumerate() {
+        let is_listed = Authorizer { store: &*table.store }.lists_columns(&table.def.name);
+        for (at, column) in table.def.columns.iter().enumerate().filter(|(_, column)| is_listed(&column.name)) {
             let place = (&*table.database, &*table.def.name);
             all.push(row(
                 source,

@@ -15,6 +15,7 @@ mod materialized_views;
 pub(crate) mod next_value;
 mod nodes;
 mod pipelines;
+mod privileges;
 mod results;
 mod streamed;
 mod tables;
@@ -54,15 +55,16 @@ type Definition = (&'static str, &'static str, fn(&Source<'_>) -> Rows);
 
 /// All tables, by name.
 const TABLES: &[Definition] = &[
+    ("APPLICABLE_ROLES", privileges::APPLICABLE_ROLES, privileges::applicable_roles),
     ("CHARACTER_SETS", "CHARACTER_SET_NAME DEFAULT_COLLATE_NAME DESCRIPTION #MAXLEN", fixed::character_sets),
     ("CHECK_CONSTRAINTS", "CONSTRAINT_CATALOG CONSTRAINT_SCHEMA CONSTRAINT_NAME CHECK_CLAUSE", keys::checks),
     ("COLLATIONS", "COLLATION_NAME CHARACTER_SET_NAME #ID IS_DEFAULT IS_COMPILED #SORTLEN PAD_ATTRIBUTE", fixed::collations),
     ("COLLATION_CHARACTER_SET_APPLICABILITY", "COLLATION_NAME CHARACTER_SET_NAME", fixed::applicability),
     ("COLUMNAR_SEGMENTS", nodes::COLUMNAR_SEGMENTS, nodes::columnar_segments),
     ("COLUMNS", columns::COLUMNS, columns::columns),
-    ("COLUMN_PRIVILEGES", users::OF_COLUMNS, nothing),
+    ("COLUMN_PRIVILEGES", privileges::OF_COLUMNS, privileges::of_columns),
     ("COLUMN_STATISTICS", "SCHEMA_NAME TABLE_NAME COLUMN_NAME HISTOGRAM", nothing),
-    ("ENABLED_ROLES", "ROLE_NAME ROLE_HOST IS_DEFAULT IS_MANDATORY", nothing),
+    ("ENABLED_ROLES", "ROLE_NAME ROLE_HOST IS_DEFAULT IS_MANDATORY", privileges::enabled_roles),
     ("ENGINES", "ENGINE SUPPORT COMMENT TRANSACTIONS XA SAVEPOINTS", fixed::engines),
     ("EVENTS", fixed::EVENTS, nothing),
     ("FILES", fixed::FILES, nothing),
@@ -89,18 +91,18 @@ const TABLES: &[Definition] = &[
         "CATALOG_NAME SCHEMA_NAME DEFAULT_CHARACTER_SET_NAME DEFAULT_COLLATION_NAME SQL_PATH DEFAULT_ENCRYPTION",
         tables::schemata,
     ),
-    ("SCHEMA_PRIVILEGES", "GRANTEE TABLE_CATALOG TABLE_SCHEMA PRIVILEGE_TYPE IS_GRANTABLE", users::of_databases),
+    ("SCHEMA_PRIVILEGES", "GRANTEE TABLE_CATALOG TABLE_SCHEMA PRIVILEGE_TYPE IS_GRANTABLE", privileges::of_databases),
     ("STATEMENTS", nodes::STATEMENTS, nodes::statements),
     ("STATISTICS", keys::STATISTICS, keys::statistics),
     ("STORED_COLUMNS", nodes::STORED_COLUMNS, nodes::stored_columns),
     ("STORED_SEGMENTS", nodes::STORED_SEGMENTS, nodes::stored_segments),
     ("TABLES", tables::TABLES, tables::tables),
     ("TABLE_CONSTRAINTS", keys::CONSTRAINTS, keys::constraints),
-    ("TABLE_PRIVILEGES", "GRANTEE TABLE_CATALOG TABLE_SCHEMA TABLE_NAME PRIVILEGE_TYPE IS_GRANTABLE", users::of_tables),
+    ("TABLE_PRIVILEGES", "GRANTEE TABLE_CATALOG TABLE_SCHEMA TABLE_NAME PRIVILEGE_TYPE IS_GRANTABLE", privileges::of_tables),
     ("TABLE_TTL", ttl::TABLE_TTL, ttl::table_ttl),
     ("TRIGGERS", fixed::TRIGGERS, nothing),
     ("USER_RESOURCE_POOLS", "USER DEFAULT_RESOURCE_POOL", users::pool_users),
-    ("USER_PRIVILEGES", "GRANTEE TABLE_CATALOG PRIVILEGE_TYPE IS_GRANTABLE", users::of_users),
+    ("USER_PRIVILEGES", "GRANTEE TABLE_CATALOG PRIVILEGE_TYPE IS_GRANTABLE", privileges::of_users),
     ("VIEWS", tables::VIEWS, tables::views),
     ("VIEW_ROUTINE_USAGE", "TABLE_CATALOG TABLE_SCHEMA TABLE_NAME SPECIFIC_CATALOG SPECIFIC_SCHEMA SPECIFIC_NAME", nothing),
 ];
@@ -114,7 +116,7 @@ const OF_MYSQL: &[Definition] = &[
       created modified sql_mode comment character_set_client collation_connection db_collation body_utf8",
         nothing,
     ),
-    ("user", "Host User", users::users),
+    ("user", privileges::USERS, privileges::users),
 ];
 
 /// Where the rows come from.

@@ -1,16 +1,15 @@
-//! What users may do, and what clients run.
+//! What clients run, and their resource pools.
 
 use std::time::Duration;
 
 use stoa_admin::DEFAULT_POOL;
 use stoa_plan::Value;
 
-use super::{CATALOG, Rows, Source, number, text, texts};
+use super::{Rows, Source, number, text};
 use crate::percent;
 use crate::resource_pools::is_administrator;
 use crate::sessions::Sessions;
 
-pub(super) const OF_COLUMNS: &str = "GRANTEE TABLE_CATALOG TABLE_SCHEMA TABLE_NAME COLUMN_NAME PRIVILEGE_TYPE IS_GRANTABLE";
 pub(super) const RESOURCE_POOLS: &str = "POOL_NAME #MEMORY_PERCENTAGE #QUERY_TIMEOUT #MAX_CONCURRENCY #SOFT_CPU_LIMIT_PERCENTAGE \
     #MAX_QUEUE_DEPTH #QUERY_MEMORY_PERCENTAGE";
 
@@ -52,43 +51,6 @@ pub struct ClientProcess {
 pub trait Clients: Send + Sync {
     /// All of them.
     fn list(&self) -> Vec<ClientProcess>;
-}
-
-fn grantee(source: &Source<'_>) -> String {
-    format!("'{}'@'%'", source.view.store.deployment().user_name())
-}
-
-/// The session's user: others are no matter of its own.
-pub(super) fn users(source: &Source<'_>) -> Rows {
-    Ok(vec![texts(["%", &source.view.store.deployment().user_name()]).to_vec()])
-}
-
-/// A row for each privilege on a scope of a kind.
-fn privileges(source: &Source<'_>, names: usize) -> Rows {
-    let (grantee, mut all) = (grantee(source), vec![]);
-    for granted in source.view.store.grants() {
-        let scope: Vec<&str> =
-            [granted.database.as_str(), granted.table.as_str()].into_iter().filter(|n| !n.is_empty()).collect();
-        for privilege in granted.privileges.iter().filter(|_| scope.len() == names) {
-            let mut row = texts([&grantee, CATALOG]).to_vec();
-            row.extend(scope.iter().map(|name| text(*name)));
-            row.extend(texts([if privilege == "CLUSTER" { "SUPER" } else { privilege }, "NO"]));
-            all.push(row);
-        }
-    }
-    Ok(all)
-}
-
-pub(super) fn of_users(source: &Source<'_>) -> Rows {
-    privileges(source, 0)
-}
-
-pub(super) fn of_databases(source: &Source<'_>) -> Rows {
-    privileges(source, 1)
-}
-
-pub(super) fn of_tables(source: &Source<'_>) -> Rows {
-    privileges(source, 2)
 }
 
 pub(super) fn processes(source: &Source<'_>) -> Rows {

@@ -8,6 +8,7 @@ use stoa_plan::names::LocalName;
 use stoa_plan::pipeline::RecordFormat;
 use stoa_sql::{OnDuplicate, PipelineDefinition, PipelineProperties};
 
+use crate::authorization::statements::definer_store;
 use crate::writes::Writes;
 use crate::{Error, PipelineAccess, Result, Store, existing};
 
@@ -165,7 +166,7 @@ impl Pipeline {
     /// A session for background batches, with the definer's privileges and the pipeline's time zone and resource pool.
     pub(crate) fn definer_session(&self, store: &Arc<dyn Store>) -> Result<Writes> {
         let store =
-            if store.deployment().has_accounts() { store.deployment().as_definer(&self.stored.definer)? } else { store.clone() };
+            if store.deployment().has_accounts() { definer_store(&**store, &self.stored.definer)? } else { store.clone() };
         let writes = Writes::internal(store);
         writes.use_pipeline_settings(self)?;
         Ok(writes)

@@ -115,8 +115,8 @@ impl Dispatcher {
             // The table is filled outside the transaction. A snapshot taken by its query would show it empty.
             self.transactions().take_snapshot(cancel)?;
         }
-        if let Statement::Admin(command) = statement {
-            return match self.store().forward_command(command, cancel)? {
+        if let Statement::Admin(_) | Statement::Accounts(_) = statement {
+            return match self.forward_administration(statement, text, cancel)? {
                 Some(outcome) => out.send(outcome),
                 None => self.execute(statement, cancel, progress, out),
             };
@@ -192,6 +192,7 @@ impl Dispatcher {
                 done(drop_cascade(self.store(), names, *if_exists, *purge, cancel)?)
             }
             Statement::MaterializedView(statement) => done(materialized_views::run(self.writes(), statement, cancel)?),
+            Statement::Accounts(statement) => self.run_about_accounts(statement, cancel),
             Statement::Recycle(statement) => recycle::run(self.writes(), statement, cancel),
             Statement::Pipeline(statement) => self.run_pipeline_statement(statement, cancel),
             Statement::SkipPipelineFile { name, file } => self.skip_pipeline_file(name, file, cancel),

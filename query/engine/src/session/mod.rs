@@ -3,6 +3,7 @@
 //! The state of a session belongs to the layers `context`, `names`, `transaction`, `statements` and `writes`. Each holds the one below it,
 //! and none knows those above.
 
+mod accounts;
 mod api;
 mod databases;
 mod describe;

@@ -4,9 +4,11 @@ use stoa_admin::{AdminCommand, UserCommand};
 use stoa_error::Cause;
 use stoa_exec::{CancelToken, Progress};
 use stoa_plan::names::TableName;
+use stoa_sql::internal::AccountStatement;
 use stoa_sql::{Listing, Show, Shown, Statement, backquote_identifier};
 
 use super::describe;
+use crate::authorization::statements::run_account_statement;
 use crate::consumer::Out;
 use crate::ddl::materialized_views;
 use crate::information_schema::{self, CHARACTERS, COLLATION, next_value};
@@ -128,7 +130,10 @@ pub(crate) fn run(queries: &Queries, show: &Show, cancel: &CancelToken, progress
             return out.send(create(queries, show.what, name)?);
         }
         (Shown::CreateDatabase, _) => return out.send(create_database(queries, show)?),
-        (Shown::Grants, Some(user)) => return out.send(grants(queries, user)?),
+        (Shown::Grants, Some(user)) => {
+            let statement = AccountStatement::ShowGrants(Some(user.clone()).filter(|user| !user.is_empty()), vec![]);
+            return out.send(run_account_statement(queries.store(), &statement, true, cancel)?);
+        }
         (Shown::BinaryLogStatus, _) => {
             return out.send(text_table(&["File", "Position", "Binlog_Do_DB", "Binlog_Ignore_DB", "Executed_Gtid_Set"], &[])?);
         }
@@ -243,30 +248,6 @@ fn create_database(queries: &Queries, show: &Show) -> Result<Outcome> {
     let text = format!("CREATE DATABASE {if_missing}{} /*!40100 DEFAULT CHARACTER SET {options} */", backquote_identifier(name));
     text_table(&["Database", "Create Database"], &[[name.to_owned(), text]])
 }
-
-/// Grants in MySQL's words: programs look for them.
-fn grants(queries: &Queries, user: &str) -> Result<Outcome> {
-    let own = queries.store().deployment().user_name();
-    let user = user.split('@').next().filter(|user| !user.is_empty()).unwrap_or(&own);
-    if !user.eq_ignore_ascii_case(&own) {
-        return Err(Error::Invalid(format!("SHOW GRANTS is only supported for the current user, '{own}'")));
-    }
-    let row = |granted: crate::Granted| {
-        let scope = match (granted.database.as_str(), granted.table.as_str()) {
-            ("", _) => "*.*".to_owned(),
-            (database, "") => format!("{}.*", backquote_identifier(database)),
-            (database, table) => format!("{}.{}", backquote_identifier(database), backquote_identifier(table)),
-        };
-        let all = granted.privileges.len() >= ALL || granted.privileges.iter().any(|privilege| privilege == "CLUSTER");
-        let names = if all { "ALL PRIVILEGES".to_owned() } else { granted.privileges.join(", ") };
-        [format!("GRANT {names} ON {scope} TO {}@`%`", backquote_identifier(&own))]
-    };
-    let rows: Vec<[String; 1]> = queries.store().grants().into_iter().map(row).collect();
-    text_table(&[&*format!("Grants for {own}@%")], &rows)
-}
-
-/// How many privileges there are on a database.
-const ALL: usize = 7;
 
 #[cfg(test)]
 mod tests {

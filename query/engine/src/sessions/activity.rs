@@ -205,6 +205,11 @@ impl Activity {
         self.client.get().map_or(&self.user, |client| &client.user)
     }
 
+    /// The address of the client.
+    pub(crate) fn host(&self) -> String {
+        self.client.get().map_or_else(|| "localhost".to_owned(), |client| client.host.to_string())
+    }
+
     pub(super) fn is_connected(&self) -> bool {
         self.ended().is_none() && self.state.lock().is_connected
     }
@@ -331,7 +336,7 @@ impl Activity {
         (is_connected || !running.is_empty() || !transactions.is_empty()).then(|| SessionReport {
             id,
             user: self.user().to_owned(),
-            host: self.client.get().map_or_else(|| "localhost".to_owned(), |client| client.host.to_string()),
+            host: self.host(),
             database,
             idle,
             statements: running.iter().map(statement).collect(),

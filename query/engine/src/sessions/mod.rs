@@ -25,9 +25,6 @@ pub trait Coordinators {
     /// The address of this one.
     fn own_address(&self) -> String;
 
-    /// The session's user, unless it may see and end the sessions of all users.
-    fn restricted_user(&self) -> Option<String>;
-
     /// The result of [`Sessions::local`] on each, by address; `None` without a reply.
     fn list_sessions(&self, with_holders: bool) -> Vec<(String, Option<Vec<SessionReport>>)>;
 
@@ -84,14 +81,22 @@ impl<'a> Sessions<'a> {
         all
     }
 
-    fn restricted_user(&self) -> Option<String> {
-        self.deployment.coordinators()?.restricted_user()
+    /// The session's user, unless it may end the sessions of all users.
+    #[must_use]
+    pub fn restricted_user(&self) -> Option<String> {
+        self.deployment.auth_context().filter(|auth| !auth.is_administrator()).map(|auth| auth.user.to_owned())
+    }
+
+    /// Whether the user may end the sessions of a user.
+    #[must_use]
+    pub fn may_end(&self, user: &str) -> bool {
+        self.deployment.check_login().is_ok() && self.restricted_user().is_none_or(|own| own.eq_ignore_ascii_case(user))
     }
 
     /// Whether the user may see more of a session than its ID.
     #[must_use]
     pub fn may_see(&self, session: &SessionReport) -> bool {
-        session.id == 0 || self.restricted_user().is_none_or(|user| user.eq_ignore_ascii_case(&session.user))
+        session.id == 0 || self.deployment.auth_context().is_none_or(|auth| auth.is_user(&session.user) || auth.sees_all_users())
     }
 
     pub(crate) fn visible(&self) -> Vec<SessionReport> {

@@ -1,6 +1,6 @@
 //! The sessions of one process.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -22,6 +22,9 @@ pub struct Registry {
     /// Outside a cluster it also counts sessions, which keeps the two kinds of IDs apart.
     statement_count: AtomicU64,
     session_count: AtomicU64,
+    /// Held while a user with a limit connects.
+    connecting: Mutex<()>,
+    requires_remote_passwords: AtomicBool,
 }
 
 fn next(count: &AtomicU64) -> u64 {
@@ -73,6 +76,24 @@ impl Registry {
     /// The number of sessions with a client.
     pub fn connected(&self) -> usize {
         self.all().iter().filter(|session| session.is_connected()).count()
+    }
+
+    /// Calls `connect` unless the user has `limit` other sessions with a client; 0 is no limit. Returns whether it did.
+    pub(crate) fn connect_within(&self, limit: u32, (user, id): (&str, u32), connect: impl FnOnce()) -> bool {
+        let (_connecting, user) = ((limit > 0).then(|| self.connecting.lock()), user.to_lowercase());
+        let counts = |session: &&Arc<Activity>| {
+            session.is_connected() && session.id() != Some(id) && session.user().to_lowercase() == user
+        };
+        (limit == 0 || self.all().iter().filter(counts).count() < limit as usize).then(connect).is_some()
+    }
+
+    /// Has logins from other machines fail if their password is empty.
+    pub fn require_remote_passwords(&self) {
+        self.requires_remote_passwords.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn requires_remote_passwords(&self) -> bool {
+        self.requires_remote_passwords.load(Ordering::Relaxed)
     }
 
     /// The number of running statements.

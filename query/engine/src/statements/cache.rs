@@ -81,6 +81,9 @@ impl Queries {
         let authorizer = self.names().authorizer();
         requirements.iter().all(|requirement| match requirement {
             Requirement::Read(name) => authorizer.check_read(name).is_ok(),
+            Requirement::Columns(name, columns) => {
+                authorizer.readable_columns(name).is_none_or(|readable| columns.iter().all(|column| readable.contains(column)))
+            }
             Requirement::Lock(name) => authorizer.check_lock(name).is_ok(),
         })
     }

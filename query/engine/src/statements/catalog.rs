@@ -3,12 +3,15 @@
 //! If the statement is compiled for the cache, each call notes a dependency or a requirement, or marks the statement as single-use.
 
 use stoa_plan::internal::{SampleRequest, Sampled};
+use stoa_plan::names::TableName;
 use stoa_plan::{DataType, Query, Scan, ScanSource, StatisticsSource, TableStatistics};
 use stoa_sql::{Catalog, CatalogEntry, NativeColumns, SessionNames, SqlError, SystemTable, TableColumn, TableInfo, Wanted};
 
 use super::Queries;
 use super::sampling::Sampler;
 use crate::Error;
+use crate::authorization::Authorizer;
+use crate::authorization::listing::current_role;
 use crate::file_tables::{FileTables, Opened};
 use crate::information_schema::{is_streamed, streamed_table};
 use crate::names::view::View;
@@ -91,6 +94,25 @@ impl Catalog for WithFiles<'_> {
     fn may_read_stored(&self, name: &str) -> std::result::Result<(), SqlError> {
         self.require_read(name);
         if self.files.opened(name).is_some() { Ok(()) } else { self.view.may_read_stored(name) }
+    }
+
+    fn readable_columns(&self, table: &str) -> Option<Vec<String>> {
+        // Those of the session itself need no privilege.
+        if TableName::decode(table).is_temporary() || !self.is_stored(table) {
+            return None;
+        }
+        let readable = Authorizer { store: self.view.store }.readable_columns(table);
+        match &readable {
+            Some(columns) => {
+                self.queries.note(|notes| notes.requirements.extend([Requirement::Columns(table.to_owned(), columns.clone())]))
+            }
+            None => self.require_read(table),
+        }
+        readable
+    }
+
+    fn current_role(&self) -> String {
+        self.view.store.deployment().auth_context().map_or_else(|| "NONE".to_owned(), |auth| current_role(&auth))
     }
 
     fn is_default_schema(&self, qualifier: &str) -> bool {

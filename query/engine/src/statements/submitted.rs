@@ -2,10 +2,13 @@
 
 use std::sync::Arc;
 
+use stoa_catalog::Privilege;
 use stoa_columnstore::TableDef;
 use stoa_plan::{ColumnId, DataType, Expr, Node, Phase, Plan, Query, Scan, ScanSource};
 
 use super::Queries;
+use crate::authorization::account::Account;
+use crate::authorization::statements::auth_of;
 use crate::store::existing;
 use crate::{Error, Result};
 
@@ -36,8 +39,18 @@ impl Queries {
 
     /// Takes the placement of a table from its definition. A scan without a revision reads the latest one.
     fn check_scan(&self, scan: &mut Scan) -> Result<Arc<TableDef>> {
-        self.store().deployment().check_read(&scan.table)?;
+        let readable = self.names().authorizer().readable_columns(&scan.table).filter(|columns| !columns.is_empty());
+        if readable.is_none() {
+            self.store().deployment().check_read(&scan.table)?;
+        }
         let def = existing(self.store(), &scan.table)?;
+        if let Some(readable) = readable {
+            let name = |ordinal: u32| def.columns.get(ordinal as usize).map_or("", |column| &column.name).to_lowercase();
+            let scanned = scan.columns.iter().chain(&scan.filter_columns).map(|column| name(column.ordinal));
+            // The list is never empty, which would stand for all columns.
+            let columns: Vec<String> = scanned.chain(readable.into_iter().take(1)).collect();
+            auth_of(self.store())?.check_columns(Privilege::Select, &scan.table, &columns)?;
+        }
         scan.reference = def.reference;
         scan.shard_key = def.encoded_shard_key();
         if scan.source() == ScanSource::Latest {

@@ -75,7 +75,6 @@ impl VariableValues<'_> {
             }
             (Variable::ConnectionId, connection) => integer(connection.as_ref().map_or(0, |connection| connection.id.into())),
             (Variable::Account, Some(connection)) => string(connection.account.clone()),
-            // Only clusters have other users.
             (Variable::Account, None) => string(self.transactions.store().deployment().user_name()),
             (Variable::RowCount, _) => match &self.transactions.cx().diagnostics.earlier().previous {
                 previous if previous.error.is_some() || previous.found_rows.is_some() && previous.affected.is_none() => {

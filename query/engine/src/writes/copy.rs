@@ -143,7 +143,7 @@ fn read_in_session(
         });
     }
     let attempt = || -> Result<_> {
-        let mut rows = writes.load(&def.name, is_stream, cancel)?;
+        let mut rows = writes.load_authorized(&def.name, is_stream, cancel)?;
         rows.table().check_revision(def.revision())?;
         let rejected = load.run(&mut *rows)?;
         Ok((rows.finish()?, rejected))

@@ -21,10 +21,15 @@ impl Writes {
     /// Opens a stream into a table, as part of the open transaction. Otherwise it is a bulk load, and `waits` says whether that keeps a
     /// copy of its rows to wait for locked keys.
     pub(crate) fn load(&self, table: &str, waits: bool, cancel: &CancelToken) -> Result<Box<dyn Rows>> {
-        let hidden = self.names().temporary_name(table);
-        if hidden.is_none() {
+        if self.names().temporary_name(table).is_none() {
             self.transactions().with_fresh_catalog(|| self.store().deployment().check_insert(table))?;
         }
+        self.load_authorized(table, waits, cancel)
+    }
+
+    /// As [`Writes::load`], for a statement whose privileges were checked.
+    pub(crate) fn load_authorized(&self, table: &str, waits: bool, cancel: &CancelToken) -> Result<Box<dyn Rows>> {
+        let hidden = self.names().temporary_name(table);
         self.transactions().check_writable(table)?;
         // ALTER TABLE must not pass between the definition that it gets and the registration of the stream.
         let _opening =

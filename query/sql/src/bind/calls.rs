@@ -330,6 +330,7 @@ impl Functions<'_, '_> {
             "user" | "current_user" | "session_user" | "system_user" if has_none() => {
                 return self.settings.input(Input::User).ok().map(Expr::Literal);
             }
+            "current_role" if has_none() => return self.settings.input(Input::Role).ok().map(Expr::Literal),
             _ => return None,
         };
         self.settings.note_context();

@@ -49,6 +49,8 @@ pub(super) struct Columns {
     pub(super) has_legacy_rules: bool,
     /// Whether that expression passes the hidden digits of a quotient to its column, as the value of an INSERT does.
     pub(super) assigns_hidden_digits: bool,
+    /// The scanned columns that the user may not read, with the names of their table and their own.
+    pub(super) denied: HashMap<ColumnId, (String, String)>,
     /// The record that an expression of a pipeline reads.
     pub(super) record: Option<Box<Record>>,
 }

@@ -305,6 +305,7 @@ fn equated(
         let (ours, theirs) = (common(name, left)?, common(name, right)?);
         // The last column of an ASOF JOIN is its order, unless a MATCH_CONDITION gives that.
         let op = if how.nearest == Some(None) && at + 1 == names.len() { BinaryOp::GtEq } else { BinaryOp::Eq };
+        [ours, theirs].iter().try_for_each(|column| rules.columns.check_readable(&column.value))?;
         condition.push(rules.compared(op, ours.value.clone(), theirs.value.clone())?);
         let value = match how.kind {
             JoinKind::Right | JoinKind::RightSemi | JoinKind::RightAnti => theirs.value.clone(),

@@ -25,6 +25,7 @@ mod changes;
 
 mod coercibility;
 mod collations;
+mod column_privileges;
 mod columns;
 mod common_type;
 mod comparison;

@@ -203,7 +203,7 @@ impl Expressions<'_, '_> {
     /// The value of a name.
     pub(super) fn name(&mut self, parts: &[Ident]) -> Result<Expr, SqlError> {
         if let Some(value) = self.scopes.column_or_alias(parts, self.namespace, self.settings)? {
-            return Ok(value);
+            return self.columns.check_readable(&value).map(|()| value);
         }
         match (self.field_within(parts), parts) {
             (Err(missing), [name]) => self.item_named(name)?.ok_or(missing),
@@ -248,6 +248,7 @@ impl Expressions<'_, '_> {
                 _ => Err(self.scopes.missing(parts)),
             };
         };
+        self.columns.check_readable(&value)?;
         for key in keys {
             value = self.functions().member(value, &key.value)?;
         }

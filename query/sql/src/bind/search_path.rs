@@ -48,6 +48,15 @@ impl Queries<'_, '_> {
             return Err(SqlError::new(message));
         }
         if entry.is_some() && !temporary && self.namespace.search_path != SearchPath::StoredView {
+            // A stored view could come to show columns that are added or renamed later, so it needs the whole table.
+            if let Some(CatalogEntry::Table(info)) = &entry
+                && self.namespace.search_path != SearchPath::NewView
+                && let Some(readable) = self.namespace.catalog.readable_columns(&name).filter(|columns| !columns.is_empty())
+            {
+                let relation = self.scan_series(info.clone());
+                self.columns.restrict(&name, &relation.columns, &readable);
+                return Ok(relation);
+            }
             self.namespace.catalog.may_read_stored(&name)?;
         }
         if entry.is_none()

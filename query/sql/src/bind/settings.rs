@@ -37,6 +37,7 @@ pub(super) fn read(session: &dyn Catalog, input: &Input, now: i64) -> Result<Lit
         Input::Time => (DataType::Timestamp, Value::Int(now)),
         Input::Variable(variable) => return session.variable(variable),
         Input::User => (DataType::Utf8, session.session().user.map_or(Value::Null, Value::Str)),
+        Input::Role => (DataType::Utf8, Value::Str(session.current_role())),
         Input::LastInsertId => (DataType::Int64, session.last_insert_id().map_or(Value::Null, Value::Int)),
     };
     Ok(Literal { ty, value })

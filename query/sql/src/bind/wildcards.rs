@@ -46,6 +46,16 @@ impl Expressions<'_, '_> {
         table: Option<&SelectItemQualifiedWildcardKind>,
         options: Option<&WildcardAdditionalOptions>,
     ) -> Result<Vec<Item>, SqlError> {
+        let items = self.starred(table, options)?;
+        items.iter().try_for_each(|item| self.columns.check_readable(&item.value))?;
+        Ok(items)
+    }
+
+    fn starred(
+        &mut self,
+        table: Option<&SelectItemQualifiedWildcardKind>,
+        options: Option<&WildcardAdditionalOptions>,
+    ) -> Result<Vec<Item>, SqlError> {
         let qualifier = table;
         let (mut database, mut own) = (None, false);
         let table = match table {

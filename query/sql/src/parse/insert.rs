@@ -46,7 +46,17 @@ fn statement_of(found: &Literals<'_>, source: QueryText) -> Option<Statement> {
 
 fn plain(table: String, columns: Vec<String>, source: QueryText) -> Insert {
     let on_duplicate = OnDuplicate::Refuse;
-    Insert { table, columns, on_duplicate, conflict_key: None, assigned: vec![], returning: false, alias: None, source }
+    Insert {
+        table,
+        columns,
+        on_duplicate,
+        conflict_key: None,
+        assigned: vec![],
+        updated: vec![],
+        returning: false,
+        alias: None,
+        source,
+    }
 }
 
 /// `INSERT INTO ...`, `REPLACE INTO ...`.
@@ -75,8 +85,9 @@ pub(super) fn insert(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Stat
         AssignmentTarget::Tuple(_) => None,
     });
     let columns = insert.columns.iter().filter_map(column_name).chain(assigned_first).collect();
+    let updated = column_names(set_targets(update_assignments(insert.on.as_ref()), &alias)?);
     let plain = plain(table, columns, source.parsed_dml(Ast::Insert(insert), with));
-    Ok(Statement::Insert(Insert { on_duplicate, conflict_key, assigned, returning, alias: Some(alias), ..plain }))
+    Ok(Statement::Insert(Insert { on_duplicate, conflict_key, assigned, updated, returning, alias: Some(alias), ..plain }))
 }
 
 /// An INSERT of plain literals without its later rows.
@@ -89,6 +100,15 @@ fn with_first_row_only(tokens: &[TokenWithSpan]) -> Option<Vec<TokenWithSpan>> {
 /// The column that a list names.
 pub(super) fn column_name(name: &ObjectName) -> Option<String> {
     Some(folded(name.0.last()?.as_ident()?))
+}
+
+/// Those of `ON DUPLICATE KEY UPDATE` or `DO UPDATE`.
+fn update_assignments(on: Option<&OnInsert>) -> &[Assignment] {
+    match on {
+        Some(OnInsert::DuplicateKeyUpdate(assignments)) => assignments,
+        Some(OnInsert::OnConflict(OnConflict { action: OnConflictAction::DoUpdate(update), .. })) => &update.assignments,
+        _ => &[],
+    }
 }
 
 /// What becomes of rows whose keys are there.

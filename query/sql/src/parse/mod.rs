@@ -155,6 +155,8 @@ fn database_statement(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Sta
             alter::alter(cursor, lines)
         }
         "SET" if cursor.take_two("SET", "PASSWORD") => users::set_password(cursor),
+        "SET" if cursor.take_two("SET", "ROLE") => users::set_role(cursor),
+        "SET" if cursor.take_two("SET", "DEFAULT") => users::set_default_role(cursor),
         "SET" if cursor.take_two("SET", "SKIP_OFFLINE_PARTITIONS") => cluster::leave_out(cursor),
         "SET" if (!lines.dialect.is_mysql() || cursor::is_word(cursor.peek_at(1), "TIME")) && cursor.takes_time_zone() => {
             time_zone(cursor)
@@ -340,6 +342,9 @@ fn create(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlErr
     if cursor.take("USER") {
         return users::create(cursor);
     }
+    if cursor.take("ROLE") {
+        return users::create_roles(cursor);
+    }
     if cursor.take("SEQUENCE") {
         return sequence::create(cursor);
     }
@@ -402,6 +407,9 @@ fn drop(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<Statement, SqlError
     }
     if cursor.take("USER") {
         return users::drop(cursor);
+    }
+    if cursor.take("ROLE") {
+        return users::drop_roles(cursor);
     }
     if cursor.take("SEQUENCE") {
         return sequence::drop(cursor);

@@ -128,6 +128,9 @@ fn list(mut cursor: Cursor<'_>, mut show: Show, lines: &Lines<'_>) -> Result<Sta
 
 /// `SHOW CREATE TABLE t`, behind CREATE.
 fn create(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
+    if cursor.take("USER") {
+        return users::show_create(cursor);
+    }
     let what = if cursor.take("TABLE") {
         Shown::CreateTable
     } else if cursor.take("VIEW") {
@@ -137,7 +140,7 @@ fn create(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
     } else if cursor.take("DATABASE") || cursor.take("SCHEMA") {
         Shown::CreateDatabase
     } else {
-        return Err(cursor.error("expected TABLE, VIEW or DATABASE"));
+        return Err(cursor.error("expected TABLE, VIEW, DATABASE or USER"));
     };
     // It is in what is shown then.
     let if_missing = cursor.take("IF");

@@ -1,90 +1,223 @@
-//! The statements about users.
+//! The statements about users, roles and privileges. Those of the first release become commands, which every node can run.
 
 use sqlparser::tokenizer::Token;
-use stoa_admin::{AdminCommand, Grant, Password, PoolCommand, SESSION, UserCommand};
+use stoa_admin::{Password, SESSION};
 
 use super::cursor::{Cursor, is_word};
 use super::resource_pools::default_pool;
+use crate::statement::accounts::{AccountOptions, AccountStatement, Identified, Privileges, Roles, UserClause};
 use crate::{SqlError, Statement};
 
 /// How users log in over the MySQL protocol.
 const METHODS: [&str; 2] = ["caching_sha2_password", "mysql_native_password"];
 
-/// `CREATE USER [IF NOT EXISTS] u [IDENTIFIED [WITH method] BY 'password'] [WITH DEFAULT RESOURCE POOL = p]`, behind CREATE USER.
-pub(super) fn create(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
-    let if_not_exists = cursor.take("IF");
-    if if_not_exists {
-        cursor.expect("NOT")?;
-        cursor.expect("EXISTS")?;
-    }
-    let name = user(&mut cursor)?;
-    let (password, method) =
-        if cursor.peek().is_none() || is_word(cursor.peek(), "WITH") { Default::default() } else { identified(&mut cursor)? };
-    let mut command = UserCommand::Create { name, password, if_not_exists, method };
-    if cursor.take("WITH") {
-        command = UserCommand::CreateInPool { create: Box::new(command), pool: default_pool(&mut cursor)? };
-    }
-    end(&cursor, command)
+/// Most entries of one list, which bounds the work of a statement.
+const MAX_LISTED: usize = 4096;
+
+/// MySQL's limits other than MAX_USER_CONNECTIONS.
+const HOURLY_LIMITS: [&str; 3] = ["MAX_QUERIES_PER_HOUR", "MAX_UPDATES_PER_HOUR", "MAX_CONNECTIONS_PER_HOUR"];
+
+type Parsed<T> = Result<T, SqlError>;
+
+/// `CREATE USER [IF NOT EXISTS] u [IDENTIFIED ...], ... [options]`, after CREATE USER.
+pub(super) fn create(mut cursor: Cursor<'_>) -> Parsed<Statement> {
+    let if_not_exists = if_not_exists(&mut cursor)?;
+    let users = list(&mut cursor, |cursor| {
+        let name = Some(user(cursor)?);
+        Ok(UserClause { name, identified: Some(identified(cursor)?.unwrap_or_default()), retains: None })
+    })?;
+    let options = options(&mut cursor)?;
+    end(&cursor, AccountStatement::CreateUsers(users, options, if_not_exists))
 }
 
-/// `DROP USER [IF EXISTS] u`, behind DROP USER.
-pub(super) fn drop(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
-    let if_exists = cursor.take("IF");
-    if if_exists {
-        cursor.expect("EXISTS")?;
-    }
-    let name = user(&mut cursor)?;
-    end(&cursor, UserCommand::Drop { name, if_exists })
+/// `DROP USER [IF EXISTS] u, ...`, after DROP USER.
+pub(super) fn drop(mut cursor: Cursor<'_>) -> Parsed<Statement> {
+    let (if_exists, names) = (cursor.take_two("IF", "EXISTS"), list(&mut cursor, user)?);
+    end(&cursor, AccountStatement::DropUsers(names, if_exists))
 }
 
-/// `ALTER USER u IDENTIFIED [WITH method] BY 'password' | SET DEFAULT RESOURCE POOL = p`, behind ALTER USER.
-pub(super) fn alter(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
-    let name = user(&mut cursor)?;
-    if cursor.take("SET") {
-        let assign = PoolCommand::Assign { user: name, pool: default_pool(&mut cursor)? };
-        return Ok(Statement::Admin(AdminCommand::ResourcePool(assign)));
-    }
-    let (password, method) = identified(&mut cursor)?;
-    end(&cursor, UserCommand::SetPassword { name, password, method })
+/// `CREATE ROLE [IF NOT EXISTS] r, ...`, after CREATE ROLE.
+pub(super) fn create_roles(mut cursor: Cursor<'_>) -> Parsed<Statement> {
+    let (if_not_exists, names) = (if_not_exists(&mut cursor)?, list(&mut cursor, user)?);
+    end(&cursor, AccountStatement::CreateRoles(names, if_not_exists))
 }
 
-/// `SET PASSWORD FOR u = 'password'`, behind SET PASSWORD.
-pub(super) fn set_password(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
-    cursor.expect("FOR")?;
-    let name = user(&mut cursor)?;
+/// `DROP ROLE [IF EXISTS] r, ...`, after DROP ROLE.
+pub(super) fn drop_roles(mut cursor: Cursor<'_>) -> Parsed<Statement> {
+    let (if_exists, names) = (cursor.take_two("IF", "EXISTS"), list(&mut cursor, user)?);
+    end(&cursor, AccountStatement::DropRoles(names, if_exists))
+}
+
+/// `ALTER USER [IF EXISTS] u [IDENTIFIED ... [RETAIN CURRENT PASSWORD] | DISCARD OLD PASSWORD], ... [options]`, after ALTER USER.
+pub(super) fn alter(mut cursor: Cursor<'_>) -> Parsed<Statement> {
+    let if_exists = cursor.take_two("IF", "EXISTS");
+    let users = list(&mut cursor, |cursor| {
+        let (name, identified) = (user_or_current(cursor)?, identified(cursor)?);
+        let retains = match identified {
+            Some(_) => retains(cursor)?,
+            None if cursor.take_two("DISCARD", "OLD") => cursor.expect("PASSWORD").map(|()| Some(false))?,
+            None => None,
+        };
+        Ok(UserClause { name, identified, retains })
+    })?;
+    if cursor.peek().is_none() && users.iter().all(|user| user.identified.is_none() && user.retains.is_none()) {
+        return Err(cursor.error("expected IDENTIFIED or an account option"));
+    }
+    let options = options(&mut cursor)?;
+    end(&cursor, AccountStatement::AlterUsers(users, options, if_exists))
+}
+
+/// `SET PASSWORD [FOR u] = 'password' [RETAIN CURRENT PASSWORD]`, after SET PASSWORD.
+pub(super) fn set_password(mut cursor: Cursor<'_>) -> Parsed<Statement> {
+    let name = if cursor.take("FOR") { user_or_current(&mut cursor)? } else { None };
     cursor.expect_token(&Token::Eq)?;
-    let password = text(&mut cursor)?;
-    end(&cursor, UserCommand::SetPassword { name, password, method: String::new() })
+    let identified = Some(Identified { secret: text(&mut cursor)?, ..Identified::default() });
+    let users = vec![UserClause { name, identified, retains: retains(&mut cursor)? }];
+    end(&cursor, AccountStatement::AlterUsers(users, AccountOptions::default(), false))
 }
 
-/// `GRANT privileges ON scope TO u`.
-pub(super) fn grant(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
+/// `SET ROLE DEFAULT | NONE | ALL [EXCEPT r, ...] | r, ...`, after SET ROLE.
+pub(super) fn set_role(mut cursor: Cursor<'_>) -> Parsed<Statement> {
+    let roles = if cursor.take("DEFAULT") { None } else { Some(roles(&mut cursor)?) };
+    end(&cursor, AccountStatement::SetRole(roles))
+}
+
+/// `SET DEFAULT ROLE NONE | ALL | r, ... TO u, ...`, after SET DEFAULT.
+pub(super) fn set_default_role(mut cursor: Cursor<'_>) -> Parsed<Statement> {
+    cursor.expect("ROLE")?;
+    let options = AccountOptions { default_roles: Some(roles(&mut cursor)?), ..AccountOptions::default() };
+    cursor.expect("TO")?;
+    let users = list(&mut cursor, |cursor| Ok(UserClause { name: user_or_current(cursor)?, ..UserClause::default() }))?;
+    end(&cursor, AccountStatement::AlterUsers(users, options, false))
+}
+
+/// `GRANT privileges ON scope TO u, ... [WITH GRANT OPTION]` or `GRANT r, ... TO u, ... [WITH ADMIN OPTION]`.
+pub(super) fn grant(mut cursor: Cursor<'_>) -> Parsed<Statement> {
     cursor.next();
-    let grant = granted(&mut cursor, "TO")?;
-    end(&cursor, UserCommand::Grant(grant))
+    let roles = (!has_object(&cursor)).then(|| list(&mut cursor, user)).transpose()?;
+    let privileges = if roles.is_some() { Privileges::default() } else { privileges(&mut cursor)? };
+    cursor.expect("TO")?;
+    let grantees = list(&mut cursor, user)?;
+    let has_option = cursor.take("WITH");
+    if has_option {
+        cursor.expect(if roles.is_some() { "ADMIN" } else { "GRANT" })?;
+        cursor.expect("OPTION")?;
+    }
+    match roles {
+        Some(roles) => end(&cursor, AccountStatement::GrantRoles(roles, grantees, has_option)),
+        None => end(&cursor, AccountStatement::Grant(privileges, grantees, has_option)),
+    }
 }
 
-/// `REVOKE privileges ON scope FROM u`.
-pub(super) fn revoke(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
+/// `REVOKE [IF EXISTS] privileges ON scope | r, ... | ALL [PRIVILEGES], GRANT OPTION FROM u, ...`.
+pub(super) fn revoke(mut cursor: Cursor<'_>) -> Parsed<Statement> {
     cursor.next();
-    let grant = granted(&mut cursor, "FROM")?;
-    end(&cursor, UserCommand::Revoke(grant))
+    let if_exists = cursor.take_two("IF", "EXISTS");
+    let from = |cursor: &mut Cursor<'_>| cursor.expect("FROM").and_then(|()| list(cursor, user));
+    let statement = if has_object(&cursor) {
+        AccountStatement::Revoke(privileges(&mut cursor)?, from(&mut cursor)?, if_exists)
+    } else if cursor.take("ALL") {
+        cursor.take("PRIVILEGES");
+        if !(cursor.take_token(&Token::Comma) && cursor.take_two("GRANT", "OPTION")) {
+            return Err(cursor.error("expected ON, or a comma and GRANT OPTION"));
+        }
+        AccountStatement::RevokeEverything(from(&mut cursor)?)
+    } else {
+        AccountStatement::RevokeRoles(list(&mut cursor, user)?, from(&mut cursor)?, if_exists)
+    };
+    end(&cursor, statement)
 }
 
-/// `SHOW GRANTS [FOR u]`, behind SHOW GRANTS.
-pub(super) fn show_grants(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
-    let user = if cursor.take("FOR") { user(&mut cursor)? } else { String::new() };
-    end(&cursor, UserCommand::Grants { user })
+/// `SHOW GRANTS [FOR u [USING r, ...]]`, after SHOW GRANTS.
+pub(super) fn show_grants(mut cursor: Cursor<'_>) -> Parsed<Statement> {
+    let name = if cursor.take("FOR") { user_or_current(&mut cursor)? } else { None };
+    let using = if cursor.take("USING") { list(&mut cursor, user)? } else { vec![] };
+    end(&cursor, AccountStatement::ShowGrants(name.filter(|name| !name.is_empty()), using))
 }
 
-fn end(cursor: &Cursor<'_>, command: UserCommand) -> Result<Statement, SqlError> {
+/// `SHOW CREATE USER u`, after USER.
+pub(super) fn show_create(mut cursor: Cursor<'_>) -> Parsed<Statement> {
+    let name = user_or_current(&mut cursor)?;
+    end(&cursor, AccountStatement::ShowCreateUser(name))
+}
+
+fn end(cursor: &Cursor<'_>, statement: AccountStatement) -> Parsed<Statement> {
     cursor.expect_end()?;
-    Ok(Statement::Admin(AdminCommand::User(command)))
+    Ok(statement.as_command().map_or_else(|| Statement::Accounts(Box::new(statement)), Statement::Admin))
 }
 
-/// The password, and the method of the login if one is named.
-fn identified(cursor: &mut Cursor<'_>) -> Result<(Password, String), SqlError> {
-    cursor.expect("IDENTIFIED")?;
+fn list<'a, T>(cursor: &mut Cursor<'a>, mut item: impl FnMut(&mut Cursor<'a>) -> Parsed<T>) -> Parsed<Vec<T>> {
+    let mut items = vec![item(cursor)?];
+    while cursor.take_token(&Token::Comma) {
+        if items.len() == MAX_LISTED {
+            return Err(SqlError::at(format!("a list may have at most {MAX_LISTED} entries here"), cursor.place()));
+        }
+        items.push(item(cursor)?);
+    }
+    Ok(items)
+}
+
+fn if_not_exists(cursor: &mut Cursor<'_>) -> Parsed<bool> {
+    if cursor.take("IF") { cursor.expect("NOT").and_then(|()| cursor.expect("EXISTS")).map(|()| true) } else { Ok(false) }
+}
+
+fn retains(cursor: &mut Cursor<'_>) -> Parsed<Option<bool>> {
+    if cursor.take_two("RETAIN", "CURRENT") { cursor.expect("PASSWORD").map(|()| Some(true)) } else { Ok(None) }
+}
+
+fn roles(cursor: &mut Cursor<'_>) -> Parsed<Roles> {
+    if cursor.take("ALL") {
+        return Ok(Roles::AllExcept(if cursor.take("EXCEPT") { list(cursor, user)? } else { vec![] }));
+    }
+    Ok(Roles::Named(if cursor.take("NONE") { vec![] } else { list(cursor, user)? }))
+}
+
+/// Of MySQL's further options, only those that ask for nothing are accepted.
+fn options(cursor: &mut Cursor<'_>) -> Parsed<AccountOptions> {
+    let mut options = AccountOptions::default();
+    while let Some(word) = cursor.peek_word() {
+        let place = cursor.place();
+        let unsupported = |what: &str| Err(SqlError::unsupported(what).placed(place));
+        match word.as_str() {
+            "DEFAULT" if cursor.take_two("DEFAULT", "ROLE") => options.default_roles = Some(roles(cursor)?),
+            "DEFAULT" => options.pool = Some(default_pool(cursor)?),
+            "WITH" | "SET" if cursor.peek_at(1).is_some() => cursor.expect(&word)?,
+            "MAX_USER_CONNECTIONS" => options.max_connections = Some(limit(cursor)?),
+            "ACCOUNT" if cursor.take_two("ACCOUNT", "LOCK") => options.is_locked = Some(true),
+            "ACCOUNT" if cursor.take_two("ACCOUNT", "UNLOCK") => options.is_locked = Some(false),
+            "REQUIRE" if cursor.take_two("REQUIRE", "NONE") => {}
+            "PASSWORD" if cursor.take_two("PASSWORD", "EXPIRE") => {
+                if !cursor.take("NEVER") && !cursor.take("DEFAULT") {
+                    return unsupported("password expiry");
+                }
+            }
+            hourly if HOURLY_LIMITS.contains(&hourly) => {
+                if limit(cursor)? != 0 {
+                    return unsupported(hourly);
+                }
+            }
+            "REQUIRE" | "REPLACE" | "PASSWORD" | "FAILED_LOGIN_ATTEMPTS" | "PASSWORD_LOCK_TIME" | "COMMENT" | "ATTRIBUTE" => {
+                return unsupported(&format!("the account option {word}"));
+            }
+            _ => break,
+        }
+    }
+    Ok(options)
+}
+
+/// The number after the name of a limit.
+fn limit(cursor: &mut Cursor<'_>) -> Parsed<u32> {
+    cursor.next();
+    let number = if let Some(Token::Number(digits, _)) = cursor.peek() { digits.parse().ok() } else { None };
+    let number = number.ok_or_else(|| cursor.error("expected an integer from 0 to 4294967295"))?;
+    cursor.next();
+    Ok(number)
+}
+
+fn identified(cursor: &mut Cursor<'_>) -> Parsed<Option<Identified>> {
+    if !cursor.take("IDENTIFIED") {
+        return Ok(None);
+    }
     let mut method = String::new();
     if cursor.take("WITH") {
         let error = cursor.error("expected caching_sha2_password or mysql_native_password after WITH");
@@ -93,11 +226,14 @@ fn identified(cursor: &mut Cursor<'_>) -> Result<(Password, String), SqlError> {
             return Err(error);
         }
     }
-    cursor.expect("BY")?;
-    Ok((text(cursor)?, method))
+    let is_hash = !method.is_empty() && cursor.take("AS");
+    if !is_hash {
+        cursor.expect("BY")?;
+    }
+    Ok(Some(Identified { method, secret: text(cursor)?, is_hash }))
 }
 
-fn text(cursor: &mut Cursor<'_>) -> Result<Password, SqlError> {
+fn text(cursor: &mut Cursor<'_>) -> Parsed<Password> {
     let Some(Token::SingleQuotedString(text) | Token::DoubleQuotedString(text)) = cursor.peek() else {
         return Err(cursor.error("expected a password in quotes"));
     };
@@ -105,8 +241,20 @@ fn text(cursor: &mut Cursor<'_>) -> Result<Password, SqlError> {
     Ok(Password(text.clone()))
 }
 
+/// `None` for `CURRENT_USER`, `CURRENT_USER()` and `USER()`.
+fn user_or_current(cursor: &mut Cursor<'_>) -> Parsed<Option<String>> {
+    let is_call = cursor.peek_at(1) == Some(&Token::LParen);
+    if !(cursor.take("CURRENT_USER") || is_call && cursor.take("USER")) {
+        return user(cursor).map(Some);
+    }
+    if cursor.take_token(&Token::LParen) {
+        cursor.expect_token(&Token::RParen)?;
+    }
+    Ok(None)
+}
+
 /// `u`, `'u'`, `u@'%'`: users may come from any host.
-fn user(cursor: &mut Cursor<'_>) -> Result<String, SqlError> {
+fn user(cursor: &mut Cursor<'_>) -> Parsed<String> {
     let mut name = match cursor.peek() {
         Some(Token::SingleQuotedString(text) | Token::DoubleQuotedString(text)) => {
             cursor.next();
@@ -115,40 +263,70 @@ fn user(cursor: &mut Cursor<'_>) -> Result<String, SqlError> {
         _ => cursor.name()?,
     };
     // An unquoted word takes the sign along.
-    let of_host = name.ends_with('@') || cursor.take_token(&Token::AtSign);
+    let of_host = name.ends_with('@') || cursor.take_token(&Token::AtSign) || cursor.take("@");
     if of_host {
         name.truncate(name.trim_end_matches('@').len());
-        let any = matches!(cursor.peek(), Some(Token::SingleQuotedString(host) | Token::DoubleQuotedString(host)) if host == "%");
-        if !any {
+        let host = match cursor.peek() {
+            Some(Token::SingleQuotedString(host) | Token::DoubleQuotedString(host)) => host.as_str(),
+            Some(Token::Word(host)) => host.value.as_str(),
+            _ => "",
+        };
+        if host != "%" {
             return Err(cursor.error("host-specific users are not supported: expected '%'"));
         }
+        cursor.next();
+    } else if matches!(cursor.peek(), Some(Token::Placeholder(host)) if host == "@%") {
         cursor.next();
     }
     Ok(name)
 }
 
-fn granted(cursor: &mut Cursor<'_>, towards: &str) -> Result<Grant, SqlError> {
-    let mut privileges = Vec::new();
-    if cursor.take("ALL") {
-        cursor.take("PRIVILEGES");
-    } else {
-        loop {
-            privileges.push(cursor.peek_word().ok_or_else(|| cursor.error("expected a privilege"))?);
-            cursor.next();
-            if !cursor.take_token(&Token::Comma) {
-                break;
-            }
-        }
-    }
-    cursor.expect("ON")?;
-    cursor.take("TABLE");
-    let (database, table) = scope(cursor)?;
-    cursor.expect(towards)?;
-    Ok(Grant { privileges, database, table, user: user(cursor)? })
+/// Whether a GRANT or REVOKE is about privileges instead of roles.
+fn has_object(cursor: &Cursor<'_>) -> bool {
+    cursor.rest().iter().any(|token| is_word(Some(&token.token), "ON"))
 }
 
-/// `*.*`, `*`, `database.*`, `database.table`, `table`: database and table of a [`Grant`].
-fn scope(cursor: &mut Cursor<'_>) -> Result<(String, String), SqlError> {
+fn privileges(cursor: &mut Cursor<'_>) -> Parsed<Privileges> {
+    let named = if cursor.take("ALL") {
+        cursor.take("PRIVILEGES");
+        vec![]
+    } else {
+        list(cursor, privilege)?
+    };
+    cursor.expect("ON")?;
+    // A table can have the name of a kind.
+    let has_kind =
+        matches!(cursor.peek_at(1), Some(Token::Word(_))) && !["TO", "FROM"].iter().any(|word| is_word(cursor.peek_at(1), word));
+    if has_kind && is_word(cursor.peek(), "PROCEDURE") {
+        return Err(SqlError::unsupported("a privilege on a procedure").placed(cursor.place()));
+    }
+    let is_function = !cursor.take("TABLE") && has_kind && cursor.take("FUNCTION");
+    let (database, object) = scope(cursor)?;
+    if is_function && object.is_empty() {
+        return Err(cursor.error("expected the name of a function"));
+    }
+    Ok(Privileges { named, database, object, is_function })
+}
+
+/// The words of a privilege, and its columns.
+fn privilege(cursor: &mut Cursor<'_>) -> Parsed<(String, Vec<String>)> {
+    let (mut words, mut columns) = (vec![], vec![]);
+    while let Some(word) = cursor.peek_word().filter(|word| word != "ON" && word != "(") {
+        words.push(word);
+        cursor.next();
+    }
+    if words.is_empty() {
+        return Err(cursor.error("expected a privilege"));
+    }
+    if cursor.take_token(&Token::LParen) {
+        columns = list(cursor, Cursor::name)?;
+        cursor.expect_token(&Token::RParen)?;
+    }
+    Ok((words.join(" "), columns))
+}
+
+/// `*.*`, `*`, `database.*`, `database.table`, `table`: database and object of [`Privileges`].
+fn scope(cursor: &mut Cursor<'_>) -> Parsed<(String, String)> {
     let all = String::new;
     if cursor.take_token(&Token::Mul) {
         if cursor.take_token(&Token::Period) {
@@ -224,7 +402,10 @@ mod tests {
             ("CREATE USER ada IDENTIFIED BY secret", "expected a password in quotes"),
             ("CREATE USER ada@'10.0.0.1'", "host-specific users are not supported"),
             ("CREATE USER ada IDENTIFIED WITH sha256_password BY 'x'", "expected caching_sha2_password or mysql_native_password"),
-            ("GRANT ON t TO ada", "expected ON"),
+            ("GRANT ON t TO ada", "expected a privilege"),
+            ("ALTER USER ada PASSWORD EXPIRE", "password expiry"),
+            ("CREATE USER ada WITH MAX_USER_CONNECTIONS -1", "expected an integer"),
+            ("GRANT r TO ada WITH GRANT OPTION", "expected ADMIN"),
             ("GRANT SELECT ON t FROM ada", "expected TO"),
             ("REVOKE SELECT ON t FROM", "expected a name"),
         ] {

@@ -65,6 +65,7 @@ impl Statement {
             Statement::Recycle(Recycle::DropTables { .. }) | Statement::SkipPipelineFile { .. } => Access::Ddl,
             Statement::Recycle(_) | Statement::Kill { .. } => Access::Admin,
             Statement::Pipeline(statement) => statement.access(),
+            Statement::Accounts(statement) => statement.access(),
             Statement::Admin(command) => match command.effect() {
                 Effect::None => Access::Read,
                 Effect::Outside | Effect::Catalog => Access::Admin,

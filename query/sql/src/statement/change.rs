@@ -24,6 +24,8 @@ pub struct Insert {
     /// The columns that `ON DUPLICATE KEY UPDATE` or `DO UPDATE` assigns, as in [`Update::assigned`], but for those that take the new
     /// row's value of their own.
     pub assigned: Vec<String>,
+    /// The same, including those.
+    pub(crate) updated: Vec<String>,
     /// Whether it has a RETURNING, for [`Insert::bind_returning`].
     pub returning: bool,
     /// What the columns of the table are qualified with; `None`: its name.
@@ -33,6 +35,13 @@ pub struct Insert {
 }
 
 impl Insert {
+    /// All columns that `ON DUPLICATE KEY UPDATE` or `DO UPDATE` assigns.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn updated_columns(&self) -> &[String] {
+        &self.updated
+    }
+
     /// What stands behind rows of plain literals, `ON ...` and RETURNING, with all that it depends on: the same text means the same. `None` if it
     /// has values that may be others the next time.
     #[must_use]

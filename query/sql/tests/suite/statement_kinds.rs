@@ -39,7 +39,7 @@ kinds! {
     MaterializedView: Statement::MaterializedView { .. },
     CreateSequence: Statement::CreateSequence { .. },
     DropSequence: Statement::DropSequence { .. },
-    Admin: Statement::Admin { .. } | Statement::Kill { .. },
+    Admin: Statement::Admin { .. } | Statement::Kill { .. } | Statement::Accounts { .. },
     Recycle: Statement::Recycle { .. },
     Pipeline: Statement::Pipeline { .. } | Statement::SkipPipelineFile { .. },
     Begin: Statement::Begin { .. } | Statement::BeginIsolated { .. },

@@ -5,7 +5,8 @@
 
 mod addresses;
 mod apply;
-pub(super) mod counter;
+pub(super) mod column_grants;
+mod counter;
 mod draft;
 mod keys;
 mod rebuild;
@@ -52,6 +53,7 @@ pub(crate) fn alter_table(writes: &Writes, alter: &Alter, keys: &StorageKeys, ca
     let mut draft = storage_keys::draft(writes, &table, &clauses, keys)?;
     draft.def = super::collations::supported_in_expressions(writes.cx(), with_zones(writes, &table, &draft)?);
     draft.check_algorithm()?;
+    column_grants::check(writes.store(), &table, &draft)?;
     let mut messages = declarations::finish(writes.queries(), &mut draft.def, draft.notices.clone())?;
     if let Some(name) = renamed {
         check_database(writes, &table.name, name)?;

@@ -11,6 +11,7 @@ use stoa_sql::{AlterPipeline, PipelineDefinition};
 
 use super::control;
 use super::plan::BatchPlan;
+use crate::authorization::statements::definer_store;
 use crate::ddl::schema::SchemaTransaction;
 use crate::names::kinds::Operation;
 use crate::names::same_name;
@@ -120,7 +121,7 @@ fn current_user(writes: &Writes) -> Definer {
 pub(super) fn with_live_definer(writes: &Writes, pipeline: &Pipeline) -> PipelineDef {
     let mut entry = pipeline.stored().clone();
     let deployment = writes.store().deployment();
-    if deployment.has_accounts() && deployment.as_definer(&entry.definer).is_err() {
+    if deployment.has_accounts() && definer_store(writes.store(), &entry.definer).is_err() {
         entry.definer = current_user(writes);
         writes.cx().diagnostics.warn(format!(
             "the definer of pipeline '{}' no longer exists: it now runs as '{}'",

@@ -15,6 +15,7 @@ use stoa_plan::{BinaryOp, DataType, Expr, Plan, Query, UnaryOp, barrier};
 use super::guard::{Guard, equals};
 use super::{Change, First, ROW_COLUMN, TARGET, changed_table, quoted, select, statement};
 use crate::bind::cases::chosen;
+use crate::bind::column_privileges::may_read_target;
 use crate::bind::join::Joined;
 use crate::bind::operators::balanced;
 use crate::bind::scope::{Clause, Scope, Visible};
@@ -52,7 +53,7 @@ pub fn bind_merge_steps(merge: &Merge, only: Option<usize>, catalog: &dyn Catalo
         let (Ast::Merge(ast), with) = statement(&merge.source)? else { return Err(SqlError::new("expected MERGE")) };
         let target = Target::of_merge(&ast)?;
         let info = changed_table(&merge.table, &merge.source, catalog)?;
-        catalog.may_read(&merge.table)?;
+        may_read_target(catalog, &merge.table)?;
         check_reachable(&ast.clauses)?;
         let all = ast.clauses.iter().enumerate().filter_map(|(at, clause)| Some((at, step_kind(clause)?)));
         let (acting, steps): (Vec<usize>, Vec<StepKind>) =

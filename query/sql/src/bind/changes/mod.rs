@@ -37,6 +37,7 @@ pub use own_table::{CHANGED, DUPLICATES};
 pub use pipeline::{BoundPipeline, BoundStream, PipelineField, bind_pipeline, bind_stream};
 
 use super::{Binder, Namespace, OwnTable, Plans, Relation, aggregates, column, project, template};
+use crate::bind::column_privileges::may_read_target;
 use crate::error::nearest;
 use crate::parse::change::{SetTarget, set_targets};
 use crate::parse::target::Target;
@@ -59,7 +60,7 @@ pub(crate) fn updated_rows(update: &Update, catalog: &dyn Catalog) -> Result<(Qu
         let (Ast::Update(ast), with) = statement(&update.source)? else { return Err(SqlError::new("expected UPDATE")) };
         let target = Target::of_update(&ast, update.target.as_ref())?;
         let info = changed_table(&update.table, &update.source, catalog)?;
-        catalog.may_read(&update.table)?;
+        may_read_target(catalog, &update.table)?;
         let (alias, condition) = (target.alias.clone(), target_rows(&target, ast.selection));
         let dialect = update.source.dialect();
         let (first, literals) = (First { order_by: ast.order_by, limit: ast.limit }, Some(&update.source));
@@ -84,7 +85,7 @@ pub(crate) fn deleted_rows(delete: &Delete, catalog: &dyn Catalog) -> Result<(Qu
         let further = target.further(&ast)?;
         let info = changed_table(&delete.table, &delete.source, catalog)?;
         if ast.selection.is_some() || target.is_joined() {
-            catalog.may_read(&delete.table)?;
+            may_read_target(catalog, &delete.table)?;
         }
         let alias = target.alias.clone();
         let dialect = delete.source.dialect();

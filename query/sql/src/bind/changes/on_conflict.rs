@@ -10,6 +10,7 @@ use stoa_plan::Query;
 use super::own_table::{DUPLICATES, proposed};
 use super::source_names::{self, SourceName};
 use super::{Change, First, broken, changed_table, missing_column, position, quoted, reject, statement, table_as};
+use crate::bind::column_privileges::may_read_target;
 use crate::parse::insert::{is_values, new_row, new_value};
 use crate::{Catalog, Dialect, Insert, QueryText, SqlError, TableInfo, walk};
 
@@ -27,7 +28,7 @@ pub fn bind_duplicate_update(insert: &Insert, catalog: &dyn Catalog) -> Result<(
         let (assignments, condition) = update(ast.on)?;
         let alias = insert.alias.clone().unwrap_or_else(|| quoted(&insert.table));
         let info = changed_table(&insert.table, &insert.source, catalog)?;
-        catalog.may_read(&insert.table)?;
+        may_read_target(catalog, &insert.table)?;
         let new_values = NewValues { info: &info, alias: &alias, new: &new, sources: &sources };
         let (query, is_immutable) =
             new_values.bind(assignments, condition, (insert.source.dialect(), Some(&insert.source)), catalog)?;

@@ -40,6 +40,15 @@ pub(in crate::bind) struct OwnTable {
 
 impl OwnTable {
     pub fn scan(self, binder: &mut Queries<'_, '_>) -> Relation {
+        let (table, readable) = (self.info.name.clone(), binder.namespace.catalog.readable_columns(&self.info.name));
+        let rows = self.scan_all(binder);
+        if let Some(readable) = readable {
+            binder.columns.restrict(&table, &rows.columns, &readable);
+        }
+        rows
+    }
+
+    fn scan_all(self, binder: &mut Queries<'_, '_>) -> Relation {
         let OwnTable { name, mut info } = self;
         let (width, address) = (info.columns.len(), TableColumn::plain(ROW_COLUMN, DataType::UInt64, false));
         if name == TARGET {

@@ -6,6 +6,7 @@ use sqlparser::ast::{Ident, OutputClause, Query as Select, SelectItem, Spanned, 
 use stoa_plan::Query;
 
 use super::{CHANGED, OneRow, broken, changed_table, quoted, reject, select, statement, table_as};
+use crate::bind::column_privileges::may_read_target;
 use crate::bind::{Binder, Instants, OwnTable};
 use crate::parse::target::Target;
 use crate::{Catalog, Delete, Insert, Merge, QueryText, SqlError, TableInfo, Update, walk};
@@ -90,7 +91,7 @@ fn bind(
         let (items, alias) = returning(statement(text)?.0)?;
         let items = items.ok_or_else(|| SqlError::new("expected RETURNING"))?;
         let info = changed_table(table, text, catalog)?;
-        catalog.may_read(table)?;
+        may_read_target(catalog, table)?;
         for item in &items {
             broken(walk::visit(item, &mut NoQuery))?;
             broken(walk::visit(item, &mut OneRow::new("RETURNING")))?;

@@ -2,14 +2,14 @@
 
 use stoa_catalog::Privilege;
 use stoa_columnstore::{Definer, PipelineDef};
-use stoa_engine::internal::Account;
-use stoa_engine::{Error, PipelineAccess, Result};
 
-use super::{AuthContext, CLUSTER};
+use super::account::Account;
+use super::context::{AuthContext, INTERNAL_USER};
+use crate::{Error, PipelineAccess, Result};
 
 impl AuthContext<'_> {
     /// The user may use a pipeline of the database.
-    pub fn check_pipeline(&self, pipeline: &PipelineDef, access: PipelineAccess) -> Result<()> {
+    pub(crate) fn check_pipeline(&self, pipeline: &PipelineDef, access: PipelineAccess) -> Result<()> {
         let has_its_name = self.user.to_lowercase() == pipeline.definer.name.to_lowercase();
         let privilege = match access {
             PipelineAccess::Control => Privilege::Alter,
@@ -27,15 +27,15 @@ impl AuthContext<'_> {
         self.check(privilege, &self.requirements().place(&pipeline.target))
     }
 
-    /// The user's account; `None` while the cluster has no users.
-    pub fn definer(&self) -> Option<Definer> {
-        self.catalog.user(self.user).map(|user| Definer { name: user.name.clone(), account: user.created })
+    /// The user's account; `None` while there are no users.
+    pub(crate) fn definer(&self) -> Option<Definer> {
+        self.accounts.user(self.user).map(|user| Definer { name: user.name.clone(), account: user.created })
     }
 
     /// The account still exists. A later user of the same name does not inherit its pipelines.
-    pub fn check_definer(&self, Definer { name, account }: &Definer) -> Result<()> {
-        let exists = self.catalog.user(name).is_some_and(|user| *account == 0 || user.created == *account);
-        if name != CLUSTER && (exists || self.catalog.users.is_empty()) {
+    pub(crate) fn check_definer(&self, Definer { name, account }: &Definer) -> Result<()> {
+        let exists = self.accounts.user(name).is_some_and(|user| *account == 0 || user.created == *account);
+        if name != INTERNAL_USER && (exists || self.accounts.users.is_empty()) {
             return Ok(());
         }
         Err(Error::Denied(format!("the pipeline's definer '{name}' no longer exists: run START PIPELINE as another user")))

@@ -1,0 +1,135 @@
+//! Logins with a password on the MySQL, Flight SQL and HTTP ports, for clusters and data directories alike.
+//!
+//! Accounts have Argon2id hashes, which no proof of a client fits. So the first login of a user sends the password; its digest is kept in
+//! memory for as long as the user has that hash, and later logins prove the password by it. An old password is always sent.
+
+use std::collections::BTreeMap;
+
+use parking_lot::Mutex;
+use stoa_engine::Session;
+use stoa_engine::internal::{Accounts, Caller, admit, log_login, matching_hash, native_digest};
+use stoa_error::{Cause, FailureKind};
+use stoa_mysql::{Digest, ErrorCode, sha1_digest, sha2_digest};
+use stoa_rpc::internal::ClientError;
+use stoa_rpc::{MySqlClient, MySqlError};
+
+use crate::access_denied;
+use crate::codes::client_error;
+
+/// Checks the passwords of one backend.
+pub struct Passwords {
+    /// The password of all clients as long as there are no users.
+    initial: String,
+    /// Whether it remains that of `root` until one is stored.
+    is_of_root: bool,
+    /// Of users that have logged in: the stored hash, and the digest of that password.
+    digests: Mutex<BTreeMap<String, (String, [u8; 32])>>,
+}
+
+impl Passwords {
+    /// Those of a cluster with this secret.
+    #[must_use]
+    pub fn of_cluster(secret: &str) -> Passwords {
+        Passwords { initial: secret.to_owned(), is_of_root: false, digests: Mutex::default() }
+    }
+
+    /// Those of a server with this `--password`.
+    pub(crate) fn of_server(password: &str) -> Passwords {
+        Passwords { is_of_root: true, ..Passwords::of_cluster(password) }
+    }
+
+    fn of_root(&self) -> Option<&str> {
+        self.is_of_root.then_some(&self.initial)
+    }
+
+    /// Whether `root` needs a password other than the empty one.
+    pub(crate) fn guards_root(&self, accounts: &Accounts) -> bool {
+        if accounts.users.is_empty() {
+            !self.initial.is_empty()
+        } else {
+            matching_hash(accounts, "root", "", self.of_root()).is_none()
+        }
+    }
+
+    /// See [`crate::Backend::digest`].
+    pub fn digest(&self, accounts: &Accounts, user: &str) -> Digest {
+        let hash = accounts.user(user).map(|user| user.password_hash.as_str());
+        if accounts.users.is_empty() || hash == Some("") && self.is_of_root && user.eq_ignore_ascii_case("root") {
+            let password = self.initial.as_bytes();
+            return Digest::Either { sha1: sha1_digest(password), sha2: Some(sha2_digest(password)) };
+        }
+        let Some(hash) = hash else { return Digest::Unknown };
+        let known = self.digests.lock().get(&user.to_lowercase()).filter(|(of, _)| of == hash).map(|(_, digest)| *digest);
+        match native_digest(hash) {
+            Some(sha1) => Digest::Either { sha1, sha2: known },
+            None => known.map_or(Digest::Unknown, Digest::Sha2),
+        }
+    }
+
+    /// See [`crate::Backend::old_digest`].
+    pub fn old_digest(&self, accounts: &Accounts, user: &str) -> Option<[u8; 20]> {
+        let digest = match accounts.details(user).old_password_hash.as_deref()? {
+            "" => sha1_digest(self.of_root()?.as_bytes()),
+            hash => native_digest(hash)?,
+        };
+        Some(digest).filter(|digest| *digest != sha1_digest(b""))
+    }
+
+    /// See [`crate::Backend::password_stamp`].
+    #[must_use]
+    pub fn stamp(&self, accounts: &Accounts, user: &str) -> String {
+        // On a server the login of root outlasts the creation of other users.
+        let current =
+            accounts.user(user).map(|user| user.password_hash.as_str()).filter(|hash| !hash.is_empty() || !self.is_of_root);
+        format!("{current:?} {:?}", accounts.details(user).old_password_hash)
+    }
+
+    /// Whether the client has a password of its user. One without a password has proved it by [`Passwords::digest`].
+    pub fn accepts(&self, accounts: &Accounts, client: &MySqlClient) -> bool {
+        let Some(password) = &client.password else { return accounts.users.is_empty() || accounts.user(&client.user).is_some() };
+        if accounts.users.is_empty() {
+            return *password == self.initial;
+        }
+        let Some(hash) = matching_hash(accounts, &client.user, password, self.of_root()) else { return false };
+        if accounts.user(&client.user).is_some_and(|user| user.password_hash == hash) {
+            self.digests.lock().insert(client.user.to_lowercase(), (hash.to_owned(), sha2_digest(password.as_bytes())));
+        }
+        true
+    }
+
+    /// Connects the session of a client whose password was accepted.
+    ///
+    /// # Errors
+    /// If its account does not allow that now.
+    pub fn connect(&self, accounts: &Accounts, session: &Session, client: &MySqlClient) -> Result<(), ClientError> {
+        let is_empty = match (&client.password, self.digest(accounts, &client.user)) {
+            (Some(password), _) => password.is_empty(),
+            (None, Digest::Either { sha1, .. } | Digest::Sha1(sha1)) => sha1 == sha1_digest(b""),
+            (None, digest) => digest == Digest::Sha2(sha2_digest(b"")),
+        };
+        let caller = Caller { id: client.connection, user: &client.user, host: client.from, has_password: !is_empty };
+        admit(&*session.store(), session.activity(), &caller).map_err(|error| match (error.kind(), error.cause()) {
+            (FailureKind::Denied, Cause::Other) => MySqlError::new(ErrorCode::AccessDenied, error.to_string()).into(),
+            _ => client_error(&error.into_failure()),
+        })
+    }
+}
+
+/// The error for a wrong user or password.
+#[must_use]
+pub fn wrong_password(client: &MySqlClient) -> ClientError {
+    access_denied(client, "").into()
+}
+
+/// Logs a login and passes its result on. Further sessions of a console login are no logins.
+///
+/// # Errors
+/// That of the login.
+pub fn audited<T>(client: &MySqlClient, result: Result<T, ClientError>) -> Result<T, ClientError> {
+    let program = client.attributes.iter().find(|(name, _)| name == "program_name").filter(|_| client.connection == 0);
+    if program.is_none() || client.password.is_some() || result.is_err() {
+        let port = program.map_or("MySQL", |(_, name)| name);
+        log_login(&client.user, client.from, port, result.as_ref().err().map(|error| error.message.as_str()));
+    }
+    result
+}
