@@ -127,8 +127,8 @@ def check(server: Server, admin: Any, before: Any, case: Case, mode: str) -> Ite
         "privileges": (user_without(case.privileges), case.sql, "permission denied" if case.privileges else ""),
     }[mode]
     for port in PORTS:
-        # A process that shares a data directory with its server cannot use the server's files.
-        if port is by_capnp and "--connect" not in server.command and "'/" in case.sql:
+        # A process that shares a data directory with its server is root, and cannot use the server's files.
+        if port is by_capnp and "--connect" not in server.command and (user != "root" or "'/" in case.sql):
             continue
         error, where = port(server, user, sql), f"{port.__name__}, {mode}: {case.sql}"
         if expected not in error or (error and not expected):
@@ -157,8 +157,6 @@ def matrix(server: Server, files: Path, is_cluster: bool) -> Iterator[str]:
             for case in cases:
                 if is_cluster or case.kind != "LeaveOut":
                     yield from check(server, admin, before, case, mode)
-        if not is_cluster:
-            return
         # Users come last, because checking their passwords is slow.
         execute(admin, f"CREATE USER root IDENTIFIED BY '{server.password}'")
         for privileges in sorted({case.privileges for case in cases}):
@@ -167,7 +165,8 @@ def matrix(server: Server, files: Path, is_cluster: bool) -> Iterator[str]:
             if privileges:
                 execute(admin, f"GRANT {others} ON *.* TO {user}")
         for case in cases:
-            yield from check(server, admin, before, case, "privileges")
+            if is_cluster or case.kind != "LeaveOut":
+                yield from check(server, admin, before, case, "privileges")
 
 
 @contextmanager

@@ -45,7 +45,7 @@ impl ClusterAdmin {
         cancel: &CancelToken,
     ) -> Result<Outcome> {
         let own = auth.database;
-        let on = |database| Cluster::named(database, auth.user, shared).with_principal(auth.principal.clone());
+        let on = |database: &str| Cluster::named(database, auth.user, shared).with_principal(auth.principal.clone());
         let store = || on(own);
         let restore = |old: &str, new: &str, from: Origin<'_>| self.restore(or(old, own), or(new, or(old, own)), from, cancel);
         let done = match command {

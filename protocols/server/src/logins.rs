@@ -39,7 +39,7 @@ impl Passwords {
     }
 
     fn of_root(&self) -> Option<&str> {
-        self.is_of_root.then_some(&self.initial)
+        self.is_of_root.then_some(self.initial.as_str())
     }
 
     /// Whether `root` needs a password other than the empty one.

@@ -58,7 +58,7 @@ fn scope(auth: &AuthContext<'_>, Privileges { database, object, is_function, .. 
 
 /// What a GRANT or REVOKE lists.
 fn permits(auth: &AuthContext<'_>, privileges: &Privileges, with_grant_option: bool) -> Result<Vec<Permit>> {
-    let (scope, mut all) = (scope(auth, privileges), vec![]);
+    let (scope, mut all) = (scope(auth, privileges), Vec::<Permit>::new());
     let basic = |privilege| Permit::new(Right::Basic(privilege), scope.clone());
     match (privileges.named.is_empty(), privileges.is_function) {
         (true, true) => all.extend([Privilege::Select, Privilege::Drop].map(basic)),
@@ -131,7 +131,7 @@ pub(crate) fn chosen_roles(auth: &AuthContext<'_>, grantee: &str, roles: &Roles)
     let granted = &auth.accounts.details(grantee).roles;
     let lower = |names: &[String]| names.iter().map(|name| name.to_lowercase()).collect::<BTreeSet<_>>();
     match roles {
-        Roles::AllExcept(names) => Ok(&granted.keys().cloned().collect() - &lower(names)),
+        Roles::AllExcept(names) => Ok(&granted.keys().cloned().collect::<BTreeSet<_>>() - &lower(names)),
         Roles::Named(names) => match names.iter().find(|name| !granted.contains_key(&name.to_lowercase())) {
             Some(role) => Err(Error::Known(Cause::NoRole, format!("`{role}`@`%` is not granted to `{grantee}`@`%`"))),
             None => Ok(lower(names)),

@@ -83,8 +83,8 @@ pub(super) fn show_grants(auth: &AuthContext<'_>, name: Option<&str>, using: &[S
 fn grant_line(permits: &BTreeSet<Permit>, grantee: &str, mysql: bool) -> Option<String> {
     let (scope, dropped) = permits.first()?.original_scope();
     let quote: fn(&str) -> String = if mysql { backquote_identifier } else { str::to_owned };
-    let has = |right| permits.iter().any(|permit| permit.right == right && permit.column.is_none());
-    let mut names = vec![];
+    let has = |right: Right| permits.iter().any(|permit| permit.right == right && permit.column.is_none());
+    let mut names: Vec<String> = vec![];
     for right in Right::all().filter(|right| *right != Right::GrantOption) {
         let columns = permits.iter().filter(|permit| permit.right == right).filter_map(|permit| permit.column.as_deref());
         let columns: Vec<String> = columns.map(quote).collect();

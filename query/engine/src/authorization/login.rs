@@ -8,6 +8,7 @@ use super::context::denied;
 use crate::{Activity, Error, Result, Store};
 
 /// A client that has proved who it is.
+#[derive(Clone, Copy)]
 pub struct Caller<'a> {
     /// The ID of its session; 0 unless the port has drawn one.
     pub id: u32,

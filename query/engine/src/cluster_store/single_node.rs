@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::sync::{Arc, LazyLock};
 
-use stoa_catalog::internal::{AccountChange, Accounts, Objects};
+use stoa_catalog::internal::{AccountChange, Objects};
 use stoa_catalog::{Catalog, Privilege, Scope};
 use stoa_exec::CancelToken;
 use stoa_plan::{Query, ScanSource};
@@ -47,9 +47,10 @@ impl SingleNode {
     }
 
     pub fn auth(&self) -> AuthContext<'_> {
-        let (accounts, objects): (Arc<Accounts>, Arc<dyn Objects>) = match &self.directory {
-            Some(directory) => (directory.current(), directory.clone()),
-            None => (Arc::default(), Arc::new(Catalog::default())),
+        let accounts = self.directory.as_ref().map(|directory| directory.current()).unwrap_or_default();
+        let objects: Arc<dyn Objects> = match &self.directory {
+            Some(directory) => directory.clone(),
+            None => Arc::new(Catalog::default()),
         };
         AuthContext { accounts, objects, user: &self.user, database: &self.database, principal: &self.principal }
     }

@@ -36,7 +36,7 @@ pub(super) fn users(source: &Source<'_>) -> Rows {
 fn path(permit: &Permit) -> Option<Vec<&str>> {
     match &permit.scope {
         Scope::Everywhere => Some(vec![]),
-        Scope::Database(database) => Some(vec![database]),
+        Scope::Database(database) => Some(vec![database.as_str()]),
         Scope::Table(_, table) if matches!(LocalName::decode(table), LocalName::Function(_)) => None,
         Scope::Table(database, table) => Some([database, table].into_iter().chain(&permit.column).map(String::as_str).collect()),
     }

@@ -348,7 +348,9 @@ impl Session {
     pub fn reset(&self) -> Session {
         let (old, cx) = (&self.dispatcher, self.dispatcher.cx());
         let client = Client { is_forwarded: false, files: None, ..cx.client.clone() };
-        cx.store.deployment().auth_context().inspect(|auth| auth.principal.set_roles(None));
+        if let Some(auth) = cx.store.deployment().auth_context() {
+            auth.principal.set_roles(None);
+        }
         let new = Dispatcher::new(Context { client, activity: cx.activity.clone(), ..Context::new(cx.store.clone()) });
         let session = Session { dispatcher: Dispatcher { used: old.used.clone(), ..new } };
         session.set_read_only(old.transactions().forced_read_only.load(Ordering::Relaxed));

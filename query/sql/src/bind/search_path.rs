@@ -48,9 +48,9 @@ impl Queries<'_, '_> {
             return Err(SqlError::new(message));
         }
         if entry.is_some() && !temporary && self.namespace.search_path != SearchPath::StoredView {
-            // A stored view could come to show columns that are added or renamed later, so it needs the whole table.
+            // A view could come to show columns that are added or renamed later, so it needs the whole table.
             if let Some(CatalogEntry::Table(info)) = &entry
-                && self.namespace.search_path != SearchPath::NewView
+                && self.namespace.definition.is_none()
                 && let Some(readable) = self.namespace.catalog.readable_columns(&name).filter(|columns| !columns.is_empty())
             {
                 let relation = self.scan_series(info.clone());

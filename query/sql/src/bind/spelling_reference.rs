@@ -70,8 +70,8 @@ pub const SPELLINGS: [Spelling; 40] = [
         example: None,
     },
     Spelling {
-        usage: "user(), current_user, session_user",
-        meaning: "Name of the session user; NULL in embedded mode.",
+        usage: "user(), current_user, session_user, current_role()",
+        meaning: "Name of the session user, NULL in a data directory without users; its active roles.",
         example: None,
     },
     line(
