@@ -18,7 +18,7 @@ use stoa_rpc::leaf::{Change, REFERENCE};
 use stoa_rpc::{Cause, Failure, FailureKind};
 
 use super::{ClusterAdmin, freshness, invalid, usual_placement, view};
-use crate::access::CLUSTER;
+use crate::CLUSTER;
 use crate::cluster::{Cluster, Shared, at, in_parallel};
 
 /// Whether rows of a backup are being loaded into a database, or were when the leader failed.

@@ -25,7 +25,7 @@ impl SettingsStore for Cluster {
     }
 
     fn has_session_defaults(&self) -> bool {
-        self.user != crate::access::CLUSTER && !self.principal.is_forwarded()
+        self.user != crate::CLUSTER && !self.principal.is_forwarded()
     }
 
     fn set(&self, values: &[NewValue], cancel: &CancelToken) -> Result<()> {

@@ -15,6 +15,7 @@ pub use crate::parse::functions::awaits_function_end;
 pub use crate::statement::function::{
     FunctionAction, FunctionDefinition, FunctionParameter, FunctionStatement, ValueType, function_name, shown_function,
 };
+pub use crate::statement::accounts::{AccountOptions, AccountStatement, Identified, Privileges, Roles, UserClause};
 pub use crate::statement::pipeline::StreamClauses;
 pub use crate::statement::settings::{GlobalScope, SettingsStatement};
 pub use crate::statement::row_policy::{PolicyCondition, RowFilter, RowPolicyStatement};

@@ -27,6 +27,8 @@ pub(crate) enum Input {
     User,
     /// `user()` in a row policy, which is the same in every dialect and on every port.
     AccountName,
+    /// `current_role()`.
+    Role,
     LastInsertId,
 }
 

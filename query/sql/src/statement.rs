@@ -1,6 +1,7 @@
 //! The statements that a text may hold.
 
 mod access;
+pub(crate) mod accounts;
 mod change;
 mod copy;
 mod create;
@@ -247,6 +248,9 @@ pub enum Statement {
     },
     /// A statement about row policies.
     RowPolicy(Box<row_policy::RowPolicyStatement>),
+    /// A statement about users or roles that is no [`AdminCommand`].
+    #[doc(hidden)]
+    Accounts(Box<accounts::AccountStatement>),
 }
 
 /// What is done with a savepoint of a transaction, which has a name.
@@ -324,6 +328,7 @@ impl Statement {
                 std::iter::once(table).chain(renamed).collect()
             }
             Statement::Query(_)
+            | Statement::Accounts(_)
             | Statement::Explain { .. }
             | Statement::Copy(Copy::To { .. })
             | Statement::DropIndex { table: None, .. }
@@ -366,6 +371,7 @@ impl Statement {
             | Statement::Alter(_)
             | Statement::AlterKeys(..) => true,
             Statement::Admin(command) | Statement::WithUsers(command) => command.effect() == Effect::Catalog,
+            Statement::Accounts(statement) => statement.access() == Access::Admin,
             Statement::Recycle(statement) => !matches!(statement, Recycle::Show(_)),
             Statement::RowPolicy(statement) => statement.is_ddl(),
             Statement::Pipeline(statement) => statement.changes_catalog(),

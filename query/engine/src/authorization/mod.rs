@@ -1,8 +1,18 @@
-//! Privilege checks. Only clusters have users; the binder checks the tables that a statement reads.
+//! Accounts and privilege checks, for clusters and data directories alike. The binder checks the tables and columns that a statement reads.
 
 pub(crate) mod account;
+pub(crate) mod audit;
+pub(crate) mod changes;
+pub(crate) mod context;
+pub(crate) mod directory;
+pub(crate) mod listing;
+pub(crate) mod login;
+pub(crate) mod passwords;
+mod pipelines;
+pub(crate) mod principal;
 pub(crate) mod requirements;
 pub(crate) mod row_policies;
+pub(crate) mod statements;
 
 use stoa_exec::Progress;
 use stoa_plan::Query;
@@ -11,6 +21,9 @@ use stoa_sql::Statement;
 use stoa_sql::internal::function_name;
 
 use crate::{Error, Result, Store};
+
+/// The user that every data directory has.
+pub(crate) const ROOT: &str = "root";
 
 /// Checks what the user of a store may do.
 pub(crate) struct Authorizer<'a> {
@@ -36,6 +49,17 @@ impl Authorizer<'_> {
             }
             (checked, _) => checked,
         }
+    }
+
+    /// The columns of a stored table that the user may read, in lower case; `None`: the whole table.
+    pub(crate) fn readable_columns(&self, table: &str) -> Option<Vec<String>> {
+        self.store.deployment().auth_context()?.readable_columns(table)
+    }
+
+    /// Whether lists name a column of a table.
+    pub(crate) fn lists_columns(&self, table: &str) -> impl Fn(&str) -> bool + use<> {
+        let listed = self.store.deployment().auth_context().and_then(|auth| auth.listed_columns(table));
+        move |column| listed.as_ref().is_none_or(|listed| listed.contains(&column.to_lowercase()))
     }
 
     /// Checks that the user may lock rows of a table.

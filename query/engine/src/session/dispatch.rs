@@ -115,8 +115,8 @@ impl Dispatcher {
             // The table is filled outside the transaction. A snapshot taken by its query would show it empty.
             self.transactions().take_snapshot(cancel)?;
         }
-        if let Statement::Admin(command) | Statement::WithUsers(command) = statement {
-            return match self.forward_command(statement, command, cancel)? {
+        if let Statement::Admin(_) | Statement::WithUsers(_) | Statement::Accounts(_) = statement {
+            return match self.forward_administration(statement, text, cancel)? {
                 Some(outcome) => out.send(outcome),
                 None => self.execute(statement, cancel, progress, out),
             };
@@ -130,12 +130,6 @@ impl Dispatcher {
         };
         self.cx().diagnostics.set_affected_rows(changed);
         out.send(outcome)
-    }
-
-    /// Has the leader run the command of a statement; `None`: it runs here.
-    fn forward_command(&self, statement: &Statement, command: &AdminCommand, cancel: &CancelToken) -> Result<Option<Outcome>> {
-        let Statement::WithUsers(_) = statement else { return self.store().forward_command(command, cancel) };
-        Ok(self.store().deployment().forward(&format!("{} WITH USERS", command.sql()), cancel)?.map(|(outcome, _)| outcome))
     }
 
     /// Runs a statement on the store that can change the catalog.
@@ -200,6 +194,7 @@ impl Dispatcher {
             Statement::MaterializedView(statement) => done(materialized_views::run(self.writes(), statement, cancel)?),
             Statement::RowPolicy(statement) => crate::ddl::row_policies::run(self.writes(), statement, cancel),
             Statement::Function(statement) => self.run_function_statement(statement, cancel),
+            Statement::Accounts(statement) => self.run_about_accounts(statement, cancel),
             Statement::Recycle(statement) => recycle::run(self.writes(), statement, cancel),
             Statement::Pipeline(statement) => self.run_pipeline_statement(statement, cancel),
             Statement::SkipPipelineFile { name, file } => self.skip_pipeline_file(name, file, cancel),

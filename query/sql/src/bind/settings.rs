@@ -40,6 +40,7 @@ pub(super) fn read(session: &dyn Catalog, input: &Input, now: i64) -> Result<Lit
         Input::Variable(variable) => return session.variable(variable),
         Input::User => (DataType::Utf8, session.session().user.map_or(Value::Null, Value::Str)),
         Input::AccountName => (DataType::Utf8, session.account_name().map_or(Value::Null, Value::Str)),
+        Input::Role => (DataType::Utf8, Value::Str(session.current_role())),
         Input::LastInsertId => (DataType::Int64, session.last_insert_id().map_or(Value::Null, Value::Int)),
     };
     Ok(Literal { ty, value })

@@ -67,6 +67,7 @@ impl Statement {
             Statement::Recycle(_) | Statement::Kill { .. } => Access::Admin,
             Statement::Pipeline(statement) => statement.access(),
             Statement::Function(statement) => statement.access(),
+            Statement::Accounts(statement) => statement.access(),
             Statement::Admin(command) | Statement::WithUsers(command) => match command.effect() {
                 Effect::None => Access::Read,
                 Effect::Outside | Effect::Catalog => Access::Admin,
