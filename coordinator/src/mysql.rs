@@ -32,7 +32,7 @@ impl MySqlBackend {
     #[doc(hidden)]
     #[must_use]
     pub fn with_security(coordinator: Coordinator, security: Security) -> MySqlBackend {
-                MySqlBackend { coordinator, passwords: Passwords::of_cluster(security) }
+        MySqlBackend { coordinator, passwords: Passwords::of_cluster(security) }
     }
 
     fn let_in_when_current(&self, client: &MySqlClient) -> Entered {

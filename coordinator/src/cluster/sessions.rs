@@ -3,8 +3,8 @@
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use stoa_engine::internal::{
-    Coordinators, Kill, KillOutcome, KillScope, PageRequest, PageSource, SessionReport, Sessions, StatementReport,
-    is_session_of, is_statement_of,
+    Coordinators, Kill, KillOutcome, KillScope, PageRequest, PageSource, SessionReport, Sessions, StatementReport, is_session_of,
+    is_statement_of,
 };
 use stoa_engine::{Error, Result};
 use stoa_exec::CancelToken;

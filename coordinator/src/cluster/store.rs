@@ -9,7 +9,7 @@ use stoa_columnstore::internal::has_global_keys;
 use stoa_columnstore::{
     AlterTable, MergeStatus, SchemaChange, StorageRequest, Table, TableDef, TableKind, TableState, encode_definition,
 };
-use stoa_engine::internal::{Account, PlanTarget, SettingsStore, Principal, StoreStatistics, check_privilege_names};
+use stoa_engine::internal::{Account, PlanTarget, Principal, SettingsStore, StoreStatistics, check_privilege_names};
 use stoa_engine::{
     ClusterStore, DdlLocks, FileTables, History, NodeRows, OneTable, Outcome, PlanBasis, Plans, RecycleBin, Result, RetryLimit,
     Rows, Sequences, SessionDefaults, Store, TableCheck, TableLocks, Transaction, existing,

@@ -1,8 +1,8 @@
 //! A data directory in this process as a [`Store`].
 
+mod accounts;
 #[cfg(feature = "backup")]
 pub(crate) mod backups;
-mod accounts;
 mod load;
 mod recycle_bin;
 mod settings;

@@ -68,15 +68,15 @@ pub mod internal {
     pub use crate::authorization::passwords::{matching_hash, native_digest};
     pub use crate::authorization::principal::Principal;
     pub use crate::authorization::requirements::Requirements;
-    pub use crate::context::variables::global::{announced_version, report_settings};
-    pub use crate::context::upload::{Upload, Uploaded};
+    pub use crate::authorization::statements::{definer_store, export_accounts, import_accounts, run_account_statement};
     #[cfg(feature = "backup")]
     pub use crate::backup::accounts::{read_accounts, save_accounts, with_accounts};
     #[cfg(feature = "backup")]
     pub use crate::backup::{newer_backup_hint, source::BackupDatabase};
+    pub use crate::context::upload::{Upload, Uploaded};
+    pub use crate::context::variables::global::{announced_version, report_settings};
     #[cfg(feature = "backup")]
     pub use crate::ddl::restore::{is_empty_database, restore_database};
-    pub use crate::authorization::statements::{definer_store, export_accounts, import_accounts, run_account_statement};
     pub use crate::ddl::schema::staged_definition;
     pub use crate::ddl::temporary::purge_temporary;
     pub use crate::ddl::variables::stores_session_function;

@@ -12,13 +12,13 @@ pub use crate::dialect::stored::{StoredRules, StoredSql};
 pub use crate::literals::LiteralRows;
 pub use crate::parameters::Parameters;
 pub use crate::parse::functions::awaits_function_end;
+pub use crate::statement::accounts::{AccountOptions, AccountStatement, Identified, Privileges, Roles, UserClause};
 pub use crate::statement::function::{
     FunctionAction, FunctionDefinition, FunctionParameter, FunctionStatement, ValueType, function_name, shown_function,
 };
-pub use crate::statement::accounts::{AccountOptions, AccountStatement, Identified, Privileges, Roles, UserClause};
 pub use crate::statement::pipeline::StreamClauses;
-pub use crate::statement::settings::{GlobalScope, SettingsStatement};
 pub use crate::statement::row_policy::{PolicyCondition, RowFilter, RowPolicyStatement};
+pub use crate::statement::settings::{GlobalScope, SettingsStatement};
 pub use crate::types::cast_types;
 pub use crate::variables::{
     calls_session_function, capture_variables, session_functions, unknown_value, without_session_functions,

@@ -4,8 +4,8 @@ use stoa_admin::{AdminCommand, LockScope};
 use stoa_catalog::internal::Right;
 use stoa_catalog::{Privilege, Scope};
 use stoa_plan::names::TableName;
-use stoa_sql::internal::FunctionAction;
 use stoa_sql::internal::AccountStatement;
+use stoa_sql::internal::FunctionAction;
 use stoa_sql::{
     AlterTable, ColumnDef, Computed, Copy, CopyFrom, CreateTable, DroppedKind, MaterializedViewStatement, Merge, OnDuplicate,
     PipelineStatement, Recycle, Show, Shown, Statement,

@@ -7,8 +7,8 @@ use stoa_columnstore::{TableDef, TableKind};
 use stoa_plan::{ColumnId, DataType, Expr, Node, Phase, Plan, Query, Scan, ScanSource};
 
 use super::Queries;
-use crate::authorization::row_policies;
 use crate::authorization::account::Account;
+use crate::authorization::row_policies;
 use crate::authorization::statements::auth_of;
 use crate::store::existing;
 use crate::{Error, Result};
