@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use clap::ValueEnum;
 use stoa_catalog::internal::Supplement;
-use stoa_engine::internal::{AllowLists, GlobalSettings, report_settings};
+use stoa_engine::internal::{AllowLists, GlobalSettings, HistoryOptions, HistoryStore, report_settings};
 use stoa_leaf::internal::SettingsFollower;
 use stoa_rpc::internal::ClientLimit;
 
@@ -29,6 +29,13 @@ pub(crate) fn reload(settings: &GlobalSettings, lists: AllowLists, origin: &Orig
 /// Has the ports for clients follow `max_connections`.
 pub(crate) fn limit_clients(settings: &GlobalSettings, configured: usize, ports: Vec<ClientLimit>) {
     settings.register_parsed("max_connections", configured, move |clients| ports.iter().for_each(|port| port.set(clients)));
+}
+
+/// Has the slow log follow `long_query_time`. Its present threshold is the configured one.
+pub(crate) fn log_slow_statements(settings: &GlobalSettings, history: Arc<HistoryStore>) {
+    settings.register_seconds("long_query_time", history.options().slow_query, move |slow_query| {
+        history.set_options(HistoryOptions { slow_query, ..history.options() });
+    });
 }
 
 /// The settings of a leaf.

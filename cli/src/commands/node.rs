@@ -245,6 +245,7 @@ pub(crate) fn coordinator_with_defaults(args: &CoordinatorArgs, further: &Furthe
         shared.history.sessions().require_remote_passwords();
     }
     let service = Coordinator::new(shared, membership.clone(), processes.clone(), slow);
+    settings::log_slow_statements(&global, history.clone());
     let listener = serve_coordinator(&io, &args.node.listen, &security, args.node.limits(), Arc::new(service.clone()))?;
     let address = args.advertise.clone().unwrap_or_else(|| listener.address().to_string());
     membership.begin(&address)?;

@@ -72,12 +72,13 @@ pub(super) fn run_then(args: &ServeArgs, further: &FurtherArgs, ready: &dyn Fn(&
     let hangup = Hangup::block()?;
     let signal = signals()?;
     let handle = recorder()?;
-    let engine = Engine::open_with(&args.engine, args.engine.ttl.into(), |store| configured(store, args, &further.sessions))?;
+    let engine = Engine::open_with(&args.engine, args.engine.ttl.into(), |store| configured(store, args, further))?;
     let global = engine.store().global_settings();
     let (reloaded, announced) = (global.clone(), global.clone());
     hangup.serve(&security, &further.origin, move |lists, origin| settings::reload(&reloaded, lists, origin))?;
     let (machine, history, monitoring) = (Machine::watch(engine.directory())?, engine.store().history(), &further.monitoring);
     history.store().set_options(monitoring.history);
+    settings::log_slow_statements(global, history.store().clone());
     let _history = history.persist(engine.directory(), machine.has_room())?;
     let database = engine.store().database();
     if let Some(reserve) = stoa_columnstore::internal::reserve_of(database) {

@@ -3,7 +3,7 @@
 use stoa_admin::{AdminCommand, PoolCommand};
 use stoa_catalog::{Command, Job};
 use stoa_engine::internal::{AuthContext, KillScope, Sessions, run_account_statement};
-use stoa_engine::{ClusterStore, Error, Origin, Outcome, Result, drop_database, manage_backups};
+use stoa_engine::{Error, Origin, Outcome, Result, Store, drop_database, manage_backups};
 use stoa_exec::CancelToken;
 use stoa_sql::internal::AccountStatement;
 
@@ -116,7 +116,7 @@ pub(crate) fn run_backup_command(
     command: &AdminCommand,
     shared: &Shared,
     own: &str,
-    accounts: Option<&dyn ClusterStore>,
+    accounts: Option<&dyn Store>,
     cancel: &CancelToken,
 ) -> Result<Outcome> {
     let restore = |old: &str, new: &str, from: Origin<'_>| {

@@ -10,7 +10,7 @@ use stoa_backup::Place;
 use stoa_catalog::{Catalog, Command, Database, Definition, FeatureLevel, LeafState};
 use stoa_columnstore::TableDef;
 use stoa_engine::internal::{BackupDatabase, is_empty_database, newer_backup_hint, restore_database, with_accounts};
-use stoa_engine::{ClusterStore, DEFAULT_DROP_RETENTION, Definitions, Error, Origin, Result, count};
+use stoa_engine::{DEFAULT_DROP_RETENTION, Definitions, Error, Origin, Result, Store, count};
 use stoa_exec::CancelToken;
 use stoa_plan::names::{DroppedName, LocalName};
 use stoa_rpc::backup::BackupPlace;
@@ -37,7 +37,7 @@ pub(crate) fn restore(
     shared: &Shared,
     (database, name): (&str, &str),
     from: Origin<'_>,
-    accounts: Option<&dyn ClusterStore>,
+    accounts: Option<&dyn Store>,
     cancel: &CancelToken,
 ) -> Result<String> {
     let (admin, cancelled) = (&*shared.admin, || cancel.check().is_err());
@@ -101,7 +101,7 @@ fn load_new_database(shared: &Shared, source: &BackupDatabase<'_>, name: &str, c
 pub(crate) fn purge_abandoned_restores(admin: &ClusterAdmin) {
     for database in admin.catalog().databases.values() {
         if is_being_restored(database)
-            && !admin.is_claimed(&database.name)
+            && !super::is_claimed(admin, &database.name)
             && let Err(error) = admin.purge_database(database.sql_name())
         {
             tracing::debug!(database = database.name, %error, "could not purge an interrupted restore");

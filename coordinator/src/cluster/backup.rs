@@ -10,8 +10,8 @@ use std::sync::Arc;
 use stoa_backup::{CLUSTER, Copied, Place, new_name};
 use stoa_catalog::{Catalog, Database};
 use stoa_columnstore::encode_definition;
-use stoa_engine::internal::save_accounts;
-use stoa_engine::{ClusterStore, Definitions, Error, Result, summary};
+use stoa_engine::internal::{account_document, save_accounts};
+use stoa_engine::{ClusterStore as _, Definitions, Error, Result, Store, summary};
 use stoa_exec::CancelToken;
 use stoa_rpc::backup::{BackupPlace, BackupSetup, FrozenPartition, LeafBackup};
 use stoa_rpc::leaf::REFERENCE;
@@ -40,10 +40,10 @@ pub(crate) fn backup(
     name: &str,
     to: &str,
     full: bool,
-    accounts: Option<&dyn ClusterStore>,
+    accounts: Option<&dyn Store>,
     cancel: &CancelToken,
 ) -> Result<String> {
-    let accounts = accounts.map(ClusterStore::export_accounts).transpose()?;
+    let accounts = accounts.map(account_document).transpose()?;
     let name = &shared.admin.resolve(name)?.name.clone();
     // A leaf that was away when a table was altered may not have the new definition.
     Cluster::internal(name, shared).send_definitions();

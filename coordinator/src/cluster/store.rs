@@ -212,8 +212,8 @@ impl Store for Cluster {
         self.view().map(drop).ok()?;
         let scope = format!("{}\n{}", self.user, self.database);
         // A statement without tables has no privilege to check.
-        let catalog = self.shared.admin.catalog();
-        (!self.principal.is_dropped(&catalog)).then_some(PlanBasis { scope, definitions: catalog.version, statistics: 0 })
+        let definitions = self.shared.admin.catalog().version;
+        self.deployment().check_login().ok().map(|()| PlanBasis { scope, definitions, statistics: 0 })
     }
 
     fn plan_target(&self) -> PlanTarget {

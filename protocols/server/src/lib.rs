@@ -26,12 +26,6 @@ mod session;
 mod statements;
 mod tokens;
 
-/// Items that Stoa's other crates need, and that carry no promise of compatibility.
-#[doc(hidden)]
-pub mod internal {
-    pub use crate::parameters::decimal;
-}
-
 use std::sync::Arc;
 
 use stoa_rpc::internal::ClientError;
@@ -51,6 +45,7 @@ pub use tokens::Tokens;
 pub mod internal {
     pub use crate::codes::client_error;
     pub use crate::logins::{Passwords, audited, wrong_password};
+    pub use crate::parameters::decimal;
 }
 
 /// Serves clients of the MySQL protocol from a backend.

@@ -47,6 +47,6 @@ pub(crate) fn administer(store: &Embedded, command: &AdminCommand, cancel: &Canc
 pub(crate) use crate::embedded::backups::administer as backups;
 
 #[cfg(not(feature = "backup"))]
-pub(crate) fn backups(_: &Embedded, _: &AdminCommand, _: Option<&dyn crate::ClusterStore>, _: &CancelToken) -> Result<Outcome> {
+pub(crate) fn backups(_: &Embedded, _: &AdminCommand, _: Option<&dyn crate::Store>, _: &CancelToken) -> Result<Outcome> {
     Err(Error::Invalid("this build has no backup support".into()))
 }

@@ -13,7 +13,7 @@ use stoa_columnstore::Database;
 use stoa_columnstore::internal::{GlobalKey, global_keys};
 use stoa_exec::CancelToken;
 
-use crate::{ClusterStore, Error, Result, count};
+use crate::{Error, Result, Store, count};
 
 /// A backup to restore from.
 #[derive(Clone, Copy)]
@@ -29,10 +29,10 @@ pub fn backup(
     database: &Arc<Database>,
     to: &str,
     full: bool,
-    accounts: Option<&dyn ClusterStore>,
+    accounts: Option<&dyn Store>,
     cancel: &CancelToken,
 ) -> Result<String> {
-    let accounts = accounts.map(ClusterStore::export_accounts).transpose()?;
+    let accounts = accounts.map(accounts::account_document).transpose()?;
     let cancelled = || cancel.check().is_err();
     let place = Place::open(to, true, &cancelled)?;
     let source = database.backup_source()?;

@@ -48,10 +48,6 @@ fn no_pipelines() -> Error {
     Error::Known(Cause::NotSupported, "this store does not support pipelines".into())
 }
 
-pub(crate) fn no_account_backups() -> Error {
-    Error::Known(Cause::NotSupported, "this store does not support WITH USERS".into())
-}
-
 /// A cluster, as a session sees it beside its tables.
 ///
 /// For a store that does not use Stoa's accounts, a privilege check passes an equivalent statement to [`ClusterStore::check`], or refuses.
@@ -416,24 +412,6 @@ pub trait ClusterStore {
 
     /// Waits for the changes of the catalog that the leader has; whether the catalog is newer than `known` then.
     fn catch_up(&self, known: u64) -> bool;
-
-    /// All accounts, as one document for a backup.
-    ///
-    /// # Errors
-    /// If it cannot have accounts.
-    #[doc(hidden)]
-    fn export_accounts(&self) -> Result<Vec<u8>> {
-        Err(no_account_backups())
-    }
-
-    /// Adds the accounts of a document from [`ClusterStore::export_accounts`], in one commit.
-    ///
-    /// # Errors
-    /// If the document cannot be read or applied. Nothing is changed then.
-    #[doc(hidden)]
-    fn import_accounts(&self, _document: &[u8]) -> Result<()> {
-        Err(no_account_backups())
-    }
 
     /// What EXPLAIN shows of the partitions that a query reads, if they are not all.
     fn partitions_read(&self, query: &Query) -> Option<String>;

@@ -112,7 +112,10 @@ fn is_staged(name: &str) -> bool {
 
 /// Deletes the databases whose restore a crash has interrupted.
 pub(crate) fn purge_staged(database: &Arc<Database>) -> Result<()> {
-    stored(database).iter().filter(|name| is_staged(name)).try_for_each(|name| purge(database, name))
+    stored(database)
+        .iter()
+        .filter(|name| is_staged(name))
+        .try_for_each(|name| Ok(database.commit_schema(&purge(database, name)?)?))
 }
 
 /// The same as [`all`], including those in the recycle bin and those that are being restored.

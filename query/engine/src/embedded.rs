@@ -491,7 +491,7 @@ impl Store for Embedded {
     }
 
     fn administer_with_users(&self, command: &AdminCommand, cancel: &CancelToken) -> Result<Outcome> {
-        admin::backups(self, command, Some(self.deployment()), cancel)
+        admin::backups(self, command, Some(self), cancel)
     }
 
     fn worker_threads(&self) -> usize {

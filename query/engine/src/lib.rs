@@ -68,9 +68,9 @@ pub mod internal {
     pub use crate::authorization::passwords::{matching_hash, native_digest};
     pub use crate::authorization::principal::Principal;
     pub use crate::authorization::requirements::Requirements;
-    pub use crate::authorization::statements::{definer_store, export_accounts, import_accounts, run_account_statement};
+    pub use crate::authorization::statements::{definer_store, run_account_statement};
     #[cfg(feature = "backup")]
-    pub use crate::backup::accounts::{read_accounts, save_accounts, with_accounts};
+    pub use crate::backup::accounts::{account_document, read_accounts, save_accounts, with_accounts};
     #[cfg(feature = "backup")]
     pub use crate::backup::{newer_backup_hint, source::BackupDatabase};
     pub use crate::context::upload::{Upload, Uploaded};

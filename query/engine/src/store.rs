@@ -430,7 +430,7 @@ pub trait Store: Send + Sync {
     /// As [`Store::administer`].
     #[doc(hidden)]
     fn administer_with_users(&self, _command: &AdminCommand, _cancel: &CancelToken) -> Result<Outcome> {
-        Err(crate::cluster_store::no_account_backups())
+        Err(crate::authorization::statements::no_accounts())
     }
 
     /// The number of worker threads of this process.

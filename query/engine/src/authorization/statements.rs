@@ -55,7 +55,8 @@ pub fn run_account_statement(
 ///
 /// # Errors
 /// If the session is no administrator.
-pub fn export_accounts(store: &dyn Store) -> Result<AccountExport> {
+#[cfg(feature = "backup")]
+pub(crate) fn export_accounts(store: &dyn Store) -> Result<AccountExport> {
     let auth = auth_of(store)?;
     auth.check(Privilege::Cluster, &Scope::Everywhere)?;
     Ok(AccountExport { accounts: (*auth.accounts).clone(), pools: (*store.resource_pools()).as_ref().clone() })
@@ -66,7 +67,8 @@ pub fn export_accounts(store: &dyn Store) -> Result<AccountExport> {
 ///
 /// # Errors
 /// If the session is no administrator, a user and a role have one name, or no administrator could log in afterwards.
-pub fn import_accounts(store: &dyn Store, export: AccountExport) -> Result<()> {
+#[cfg(feature = "backup")]
+pub(crate) fn import_accounts(store: &dyn Store, export: AccountExport) -> Result<()> {
     auth_of(store)?.check(Privilege::Cluster, &Scope::Everywhere)?;
     store.deployment().change_accounts(vec![AccountChange::Import(Box::new(export))])
 }

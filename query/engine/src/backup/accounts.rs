@@ -1,4 +1,4 @@
-//! The accounts in a backup that was made WITH USERS: an opaque document that the store exports and imports.
+//! The accounts in a backup that was made WITH USERS, as a JSON document.
 //!
 //! Its file has the form of a manifest. That gives it a checksum, and older releases, which take every unknown file of a backup for a
 //! manifest, can still check and drop the backup.
@@ -8,10 +8,19 @@ use stoa_columnstore::internal::BackupManifest;
 use stoa_plan::names::LocalName;
 
 use super::Origin;
-use crate::{ClusterStore, Error, Result};
+use crate::authorization::statements::{export_accounts, import_accounts};
+use crate::{Error, Result, Store};
 
 /// The name of the file.
 pub(crate) const ACCOUNTS: &str = "accounts";
+
+/// The accounts of a store, for [`save_accounts`].
+///
+/// # Errors
+/// If the session is no administrator.
+pub fn account_document(store: &dyn Store) -> Result<Vec<u8>> {
+    serde_json::to_vec(&export_accounts(store)?).map_err(|error| Error::Invalid(format!("cannot encode the accounts: {error}")))
+}
 
 /// Adds the accounts to a backup that is not whole yet.
 ///
@@ -43,16 +52,17 @@ pub fn read_accounts(place: &Place<'_>, from: Origin<'_>, backup: &str) -> Resul
 /// # Errors
 /// Those of the restore and of the import. Missing or damaged accounts are found first.
 pub fn with_accounts(
-    target: Option<&dyn ClusterStore>,
+    target: Option<&dyn Store>,
     (place, from, backup): (&Place<'_>, Origin<'_>, &str),
     restore: impl FnOnce() -> Result<String>,
 ) -> Result<String> {
     let Some(target) = target else { return restore() };
-    let document = read_accounts(place, from, backup)?;
+    let damaged = |error| from.failed(&format!("backups/{backup}/{ACCOUNTS} is damaged: {error}"));
+    let export = serde_json::from_slice(&read_accounts(place, from, backup)?).map_err(damaged)?;
     // A store that cannot have accounts fails here, before anything has changed.
-    target.export_accounts()?;
+    export_accounts(target)?;
     let done = restore()?;
-    match target.import_accounts(&document) {
+    match import_accounts(target, export) {
         Ok(()) => Ok(format!("{done}; accounts restored")),
         Err(error) => Err(Error::Known(error.cause(), format!("{done}, but its accounts were not restored: {error}"))),
     }

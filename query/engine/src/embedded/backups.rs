@@ -15,13 +15,13 @@ use crate::backup::accounts::with_accounts;
 use crate::backup::source::BackupDatabase;
 use crate::ddl::restore::{is_empty_database, restore_database};
 use crate::names::temporary;
-use crate::{ClusterStore, Definitions, Embedded, Error, Origin, Outcome, Result, Store, backup, backups, count, databases};
+use crate::{Definitions, Embedded, Error, Origin, Outcome, Result, Store, backup, backups, count, databases};
 
 /// Runs a command about backups. `accounts` is the owner of the accounts, for a statement WITH USERS.
 pub(crate) fn administer(
     store: &Embedded,
     command: &AdminCommand,
-    accounts: Option<&dyn ClusterStore>,
+    accounts: Option<&dyn Store>,
     cancel: &CancelToken,
 ) -> Result<Outcome> {
     let restore = |old: &str, new: &str, from: Origin<'_>| restore(store, (old, new), from, accounts, cancel);
@@ -44,7 +44,7 @@ fn restore(
     store: &Embedded,
     (old, new): (&str, &str),
     from: Origin<'_>,
-    accounts: Option<&dyn ClusterStore>,
+    accounts: Option<&dyn Store>,
     cancel: &CancelToken,
 ) -> Result<String> {
     let cancelled = || cancel.check().is_err();

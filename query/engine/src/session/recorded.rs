@@ -38,7 +38,7 @@ pub fn run_observed(
 ) -> std::result::Result<(), Failure> {
     let (store, activity) = (session.store(), session.activity());
     let listed = activity.begin(&*store, sql, &cancel.into()).map_err(Error::into_failure)?;
-    let (user, client) = (activity.user(), activity.host().map(tracing::field::display));
+    let (user, client) = (activity.user(), activity.address().map(tracing::field::display));
     let _span = tracing::info_span!("statement", id = listed.id, user, database = store.database_name(), client).entered();
     let (began, recorded, secrets) = (Instant::now(), activity.recorded.get(), activity.secrets.get());
     let outcome = session.check_login().map_err(Error::into_failure).and_then(|()| run());

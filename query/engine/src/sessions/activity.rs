@@ -221,7 +221,7 @@ impl Activity {
         std::ptr::from_ref(self).addr()
     }
 
-    pub(crate) fn host(&self) -> Option<IpAddr> {
+    pub(crate) fn address(&self) -> Option<IpAddr> {
         self.client.get().map(|client| client.host)
     }
 
@@ -229,9 +229,9 @@ impl Activity {
         self.client.get().map_or(&self.user, |client| &client.user)
     }
 
-    /// The address of the client.
+    /// The address of the client, as lists show it.
     pub(crate) fn host(&self) -> String {
-        self.client.get().map_or_else(|| "localhost".to_owned(), |client| client.host.to_string())
+        self.address().map_or_else(|| "localhost".to_owned(), |address| address.to_string())
     }
 
     pub(super) fn is_connected(&self) -> bool {
@@ -261,7 +261,7 @@ impl Activity {
     pub(crate) fn finished<'a>(&'a self, store: &'a dyn Store, text: &'a str, shape: &'a Shape, time: Duration) -> Finished<'a> {
         Finished {
             user: &self.user,
-            client: self.host(),
+            client: self.address(),
             database: store.database_name(),
             text,
             shape,

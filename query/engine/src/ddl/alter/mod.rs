@@ -6,7 +6,7 @@
 mod addresses;
 mod apply;
 pub(super) mod column_grants;
-mod counter;
+pub(super) mod counter;
 mod draft;
 mod keys;
 mod rebuild;
