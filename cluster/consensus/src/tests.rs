@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use openraft::{BasicNode, ChangeMembers};
 use parking_lot::Mutex;
-use stoa_catalog::Catalog;
+use stoa_catalog::{Catalog, Command};
 use stoa_testing::{let_time_pass, wait_until};
 use tempfile::TempDir;
 
