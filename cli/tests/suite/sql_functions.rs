@@ -1,7 +1,5 @@
 //! SQL functions on a cluster: privileges, plans, restarts and backups. `slt/sql_functions.slt` has their semantics.
 
-use stoa_plan::names::LocalName;
-
 use crate::backup_location::backup_location;
 use crate::nodes::{Cluster, text};
 
@@ -11,11 +9,6 @@ fn run(cluster: &Cluster, user: &str, sql: &str) -> Result<String, String> {
     let output = command.env("STOA_USER", user).env("STOA_PASSWORD", "secret").output().unwrap();
     let last = String::from_utf8_lossy(&output.stdout).lines().last().unwrap_or_default().to_owned();
     if output.status.success() { Ok(last) } else { Err(text(&output)) }
-}
-
-/// The privilege to call a function, as GRANT and REVOKE name it.
-fn execute_on(function: &str) -> String {
-    format!("SELECT ON \"{}\"", LocalName::Function(function).encode())
 }
 
 #[test]
@@ -41,7 +34,7 @@ fn calls_need_execute_and_read_with_the_rights_of_the_definer() {
         denied(sql, "EXECUTE on function stoa.mine");
     }
 
-    ok("boss", &format!("GRANT {} TO ada; GRANT {} TO ada", execute_on("mine"), execute_on("direct")));
+    ok("boss", "GRANT EXECUTE ON FUNCTION mine TO ada; GRANT EXECUTE ON FUNCTION direct TO ada");
     assert_eq!([call, listed].map(|sql| ok("ada", sql)), ["7,2", "2"]);
     for sql in ["SELECT direct()", "EXPLAIN SELECT * FROM mine()", "CREATE FUNCTION f() RETURNS TABLE AS RETURN SELECT * FROM t"]
     {
@@ -49,11 +42,11 @@ fn calls_need_execute_and_read_with_the_rights_of_the_definer() {
     }
     denied("CREATE FUNCTION f() RETURNS INT RETURN direct()", "SELECT on stoa.t");
     denied("/* dialect: mysql */ CREATE FUNCTION f() RETURNS INT RETURN later()", "EXECUTE on function stoa.later");
-    denied("CREATE OR REPLACE FUNCTION direct() RETURNS INT RETURN 1", "DROP");
-    denied("DROP FUNCTION direct", "DROP");
+    denied("CREATE OR REPLACE FUNCTION direct() RETURNS INT RETURN 1", "ALTER ROUTINE");
+    denied("DROP FUNCTION direct", "ALTER ROUTINE");
 
     // The plan is cached by now. Replacing a function keeps its grants, and dropping it does not.
-    ok("boss", &format!("REVOKE {} FROM ada", execute_on("mine")));
+    ok("boss", "REVOKE EXECUTE ON FUNCTION mine FROM ada");
     denied(call, "EXECUTE");
     ok("boss", "CREATE OR REPLACE FUNCTION direct() RETURNS INT RETURN 5");
     assert_eq!(ok("ada", "SELECT direct()"), "5");

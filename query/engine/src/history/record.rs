@@ -139,7 +139,9 @@ mod tests {
 
     #[test]
     fn damage_loses_only_the_record_that_it_hits() {
-        let record = |id| Record { id, time: 1 << 60, user: "ada", text: Some("é"), memory: Some(0), ..Record::default() };
+        fn record<'a>(id: u64) -> Record<'a> {
+            Record { id, time: 1 << 60, user: "ada", text: Some("é"), memory: Some(0), ..Record::default() }
+        }
         let bytes = [0, 1, 2].map(|id| record(id).encode()).concat();
         let length = bytes.len() / 3;
         for at in 0..bytes.len() {

@@ -51,7 +51,7 @@ fn project(schema: &Arc<Type>, paths: &[Path<'_>]) -> Parsed {
             return read_as(Form::Text, schema);
         }
         // A BIT column would take the bytes for big-endian.
-        _ if matches!(schema.meaning, Some(Meaning::Bits)) && paths.iter().any(|(_, target)| target.ty.is_numeric()) => {
+        _ if matches!(schema.meaning, Some(Meaning::Bits)) && paths.iter().any(|(_, target)| target.ty.stored().is_numeric()) => {
             return Err("Debezium's Bits cannot be loaded into a BIT or numeric column: use BLOB".to_owned());
         }
         Kind::Recursive(_) if paths.is_empty() => return read_as(Form::Skipped, schema),

@@ -65,9 +65,12 @@ impl Queries<'_, '_> {
         self.scopes.current()?.clause = Clause::Items;
         let assigns = self.begin_assignments(assigned.iter().map(|set| set.value))?;
         let columns = &change.info.columns;
+        // The old values are only carried over, which needs no privilege on their columns.
+        let denied = std::mem::take(&mut self.columns.denied);
         let mut current = |name: &str| self.expressions().name(&[change.alias.clone(), quoted(name)]);
         let mut items = vec![Item::of_column(ROW_COLUMN.to_owned(), current(ADDRESS)?)];
         let old = columns.iter().map(|column| current(&column.name)).collect::<Result<Vec<_>, _>>()?;
+        self.columns.denied = denied;
         let mut new = old.clone();
         let mut declared = change.catalog.declared_types(&change.info.name);
         declared.resize(columns.len(), String::new());
