@@ -8,7 +8,7 @@ use crate::isolation::connection::Connection;
 on_both!(roles_and_delegation, column_privileges, logins_and_their_audit, grants_follow_their_objects);
 
 /// Runs lines of `user: statements => result` in one session of each user. An error is given by its number and a part of its message.
-fn script(deployment: &Deployment, lines: &str) {
+pub fn script(deployment: &Deployment, lines: &str) {
     let mut sessions = std::collections::BTreeMap::new();
     let mut wrong = vec![];
     for line in lines.lines().map(str::trim).filter(|line| !line.is_empty()) {
@@ -24,7 +24,7 @@ fn script(deployment: &Deployment, lines: &str) {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
-fn set_up(deployment: &Deployment, sql: &str) {
+pub fn set_up(deployment: &Deployment, sql: &str) {
     deployment.set_up(sql);
     deployment.ok("boss", &format!("{}; {}", create_user("ada"), create_user("bob")));
 }

@@ -1,5 +1,6 @@
 //! Row policies, as their users see them. Each test body takes a [`Site`], so it can run wherever there are accounts.
 
+mod accounts;
 mod isolation;
 mod routes;
 

@@ -54,7 +54,11 @@ impl Queries<'_, '_> {
                 && self.namespace.definition.is_none()
                 && let Some(readable) = self.namespace.catalog.readable_columns(&name).filter(|columns| !columns.is_empty())
             {
-                let relation = self.scan_series(info.clone());
+                let mut relation = self.scan_series(info.clone());
+                // The policies come first, because they may read any column.
+                if let Some(filter) = self.namespace.catalog.row_filter(&info.name)? {
+                    relation = self.visible_rows(&info.name, relation, &filter)?;
+                }
                 self.columns.restrict(&name, &relation.columns, &readable);
                 return Ok(relation);
             }
