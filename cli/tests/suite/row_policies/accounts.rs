@@ -2,8 +2,9 @@
 
 use crate::accounts::{script, set_up};
 use crate::deployments::{Deployment, on_both};
+use crate::isolation::connection::Connection;
 
-on_both!(column_privileges_keep_policies);
+on_both!(column_privileges_keep_policies, plans_from_before_the_first_user_keep_policies);
 
 const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, owner TEXT); INSERT INTO t VALUES (1, 'ada'), (2, 'bob'), (3, 'NONE')";
 
@@ -20,4 +21,23 @@ fn column_privileges_keep_policies(deployment: &mut Deployment) {
         boss: SELECT count(*) FROM t WHERE id = 3 => 1
         ada: SELECT owner FROM t => error 1143 owner",
     );
+}
+
+fn plans_from_before_the_first_user_keep_policies(deployment: &mut Deployment) {
+    let query = "/* dialect: mysql */ SELECT id FROM t ORDER BY id";
+    let policy = "CREATE ROW POLICY p ON t USING owner = current_user() TO ALL";
+    match &*deployment {
+        Deployment::Server(server) => {
+            Connection::new(&server.address, "root").ok(&format!("{TABLE}; {policy}"));
+            assert_eq!(Connection::new(&server.address, "root").ok(query), "1 2 3");
+        }
+        Deployment::Cluster(cluster) => {
+            for sql in [TABLE, policy, query] {
+                cluster.ok(sql);
+            }
+        }
+    }
+    set_up(deployment, "SELECT 1");
+    deployment.ok("boss", "GRANT SELECT ON t TO bob");
+    assert_eq!(deployment.ok("bob", query), "2");
 }

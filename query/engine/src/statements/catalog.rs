@@ -217,7 +217,14 @@ impl Catalog for WithFiles<'_> {
     }
 
     fn row_filter(&self, table: &str) -> std::result::Result<Option<RowFilter>, SqlError> {
-        if !self.has_policies || !self.is_stored(table) || !self.view.store.deployment().has_accounts() {
+        if !self.has_policies || !self.is_stored(table) {
+            return Ok(None);
+        }
+        if !self.view.store.deployment().has_accounts() {
+            // The plan stays in the cache when the first users are created.
+            if let Some(def) = self.view.store.table(table).filter(|def| !def.row_policies().is_empty()) {
+                self.queries.note(|notes| notes.requirements.extend([Requirement::Policies(def.name.clone(), None)]));
+            }
             return Ok(None);
         }
         // A table that has just been dropped may still be in the snapshot of a transaction.
