@@ -4,7 +4,7 @@ use crate::accounts::{script, set_up};
 use crate::deployments::{Deployment, on_both};
 use crate::isolation::connection::Connection;
 
-on_both!(column_privileges_keep_policies, plans_from_before_the_first_user_keep_policies);
+on_both!(column_privileges_keep_policies, plans_from_before_the_first_user_keep_policies, cached_plans_follow_the_active_roles);
 
 const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, owner TEXT); INSERT INTO t VALUES (1, 'ada'), (2, 'bob'), (3, 'NONE')";
 
@@ -40,4 +40,25 @@ fn plans_from_before_the_first_user_keep_policies(deployment: &mut Deployment) {
     set_up(deployment, "SELECT 1");
     deployment.ok("boss", "GRANT SELECT ON t TO bob");
     assert_eq!(deployment.ok("bob", query), "2");
+}
+
+fn cached_plans_follow_the_active_roles(deployment: &mut Deployment) {
+    set_up(deployment, TABLE);
+    script(
+        deployment,
+        "boss: CREATE ROLE inner_role, outer_role; GRANT inner_role TO outer_role; GRANT outer_role TO bob; GRANT SELECT ON t TO bob
+        boss: CREATE ROW POLICY by_name ON t USING owner = current_role() TO ALL
+        bob: SELECT current_role() => NONE
+        bob: SELECT id FROM t ORDER BY id => 3
+        bob: SET ROLE outer_role
+        bob: SELECT current_role() => `outer_role`@`%`
+        bob: SELECT count(*) FROM t => 0
+        bob: SELECT id FROM t ORDER BY id
+        boss: CREATE ROW POLICY nested ON t USING id < 3 TO inner_role
+        bob: SELECT id FROM t ORDER BY id => 1 2
+        boss: REVOKE inner_role FROM outer_role
+        bob: SELECT id FROM t ORDER BY id
+        bob: SET ROLE NONE
+        bob: SELECT id FROM t ORDER BY id => 3",
+    );
 }
