@@ -4,7 +4,12 @@ use crate::accounts::{script, set_up};
 use crate::deployments::{Deployment, on_both};
 use crate::isolation::connection::Connection;
 
-on_both!(column_privileges_keep_policies, plans_from_before_the_first_user_keep_policies, cached_plans_follow_the_active_roles);
+on_both!(
+    column_privileges_keep_policies,
+    plans_from_before_the_first_user_keep_policies,
+    cached_plans_follow_the_active_roles,
+    functions_obey_policies_and_are_refused_in_them
+);
 
 const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, owner TEXT); INSERT INTO t VALUES (1, 'ada'), (2, 'bob'), (3, 'NONE')";
 
@@ -60,5 +65,21 @@ fn cached_plans_follow_the_active_roles(deployment: &mut Deployment) {
         bob: SELECT id FROM t ORDER BY id
         bob: SET ROLE NONE
         bob: SELECT id FROM t ORDER BY id => 3",
+    );
+}
+
+fn functions_obey_policies_and_are_refused_in_them(deployment: &mut Deployment) {
+    set_up(deployment, TABLE);
+    script(
+        deployment,
+        "boss: CREATE FUNCTION seen(owner TEXT) RETURNS INT RETURN (SELECT sum(id) FROM t)
+        boss: CREATE FUNCTION next_id(n INT) RETURNS INT RETURN n + 1
+        boss: CREATE VIEW v AS SELECT next_id(1) AS id; GRANT SELECT ON stoa.* TO bob
+        boss: CREATE ROW POLICY p ON t USING next_id(id) = 2 TO ALL => error 1305 only built-in functions
+        boss: CREATE ROW POLICY p ON t USING id IN (SELECT id FROM v) TO ALL => error 1305 only built-in functions
+        boss: CREATE ROW POLICY p ON t USING owner = current_user() TO ALL
+        boss: SELECT seen('ada') => 6
+        bob: SELECT seen('ada') => 2
+        bob: SELECT next_id(id) FROM t => 3",
     );
 }

@@ -17,6 +17,7 @@ use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Field, Node, Plan, Query, ba
 
 use super::operators::balanced;
 use super::scope::{Clause, Scope, Visible};
+use super::sql_functions::Inlining;
 use super::{Binder, CHANGED, Queries, ROW_COLUMN, Relation, boolean, column, mysql, template, zones};
 use crate::dialect::StoredSql;
 use crate::search_path::SearchPath;
@@ -105,7 +106,10 @@ impl Queries<'_, '_> {
         let settings = self.settings.enter_policies(clock);
         self.namespace.filtered.push(Rc::new(table));
         self.namespace.views += 1;
+        // Whoever may replace a function would decide what the policy allows.
+        let functions = replace(&mut self.namespace.functions, Inlining::new(Some("a row policy")));
         let bound = bind(self).map(|bound| (bound, self.scopes.pop()));
+        self.namespace.functions = functions;
         self.namespace.views -= 1;
         self.namespace.filtered.pop();
         self.settings.leave_policies(settings);
