@@ -3,12 +3,14 @@
 //! A stored view is read without checking privileges on its tables. Its names therefore resolve in the catalog only: nothing that the
 //! reader defines can change their meaning. `public.t` and `main.t` skip CTEs and temporary relations too.
 
+use std::mem::{replace, take};
 use std::rc::Rc;
 
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::TokenWithSpan;
 use stoa_plan::names::{TableName, shown};
 
+use super::scope::Scope;
 use super::wide_tables::{Mentions, WideTable};
 use super::{Namespace, Queries, Relation, single_row, template};
 use crate::dialect::StoredSql;
@@ -128,28 +130,41 @@ impl Queries<'_, '_> {
         search_path: SearchPath,
         bind: impl FnOnce(&mut Self) -> Result<T, SqlError>,
     ) -> Result<T, SqlError> {
-        use std::mem::{replace, take};
+        let written = (replace(&mut self.settings.dialect, dialect), self.context.tokens.take());
+        self.context.tokens = dialect.is_mysql().then(|| tokens.into());
+        let native_types = replace(&mut self.settings.native_types, native_types);
+        let bound = self.with_own_names(name, vec![], search_path, |binder| {
+            on_deep_stack(tokens, || {
+                binder.budget.charge(tokens.len() / TOKENS_PER_EXPRESSION, binder.columns)?;
+                bind(binder)
+            })
+        });
+        self.settings.native_types = native_types;
+        (self.settings.dialect, self.context.tokens) = written;
+        bound
+    }
+
+    /// Binds stored SQL of the object `name`. It finds tables in that object's database, and `scopes` replace those of the statement.
+    pub(super) fn with_own_names<T>(
+        &mut self,
+        name: &str,
+        scopes: Vec<Scope>,
+        search_path: SearchPath,
+        bind: impl FnOnce(&mut Self) -> Result<T, SqlError>,
+    ) -> Result<T, SqlError> {
         let outside = (
-            take(&mut self.scopes.stack),
+            replace(&mut self.scopes.stack, scopes),
             take(&mut self.scopes.named),
             take(&mut self.scopes.rounds),
             take(&mut self.scopes.values),
         );
-        let written = (replace(&mut self.settings.dialect, dialect), self.context.tokens.take());
-        self.context.tokens = dialect.is_mysql().then(|| tokens.into());
-        self.namespace.views += 1;
-        let native_types = replace(&mut self.settings.native_types, native_types);
         let search_path = replace(&mut self.namespace.search_path, search_path);
         let database = replace(&mut self.namespace.database, TableName::decode(name).database.map(str::to_owned));
-        let bound = on_deep_stack(tokens, || {
-            self.budget.charge(tokens.len() / TOKENS_PER_EXPRESSION, self.columns)?;
-            bind(self)
-        });
+        self.namespace.views += 1;
+        let bound = bind(self);
         self.namespace.views -= 1;
-        self.settings.native_types = native_types;
         (self.namespace.database, self.namespace.search_path) = (database, search_path);
         (self.scopes.stack, self.scopes.named, self.scopes.rounds, self.scopes.values) = outside;
-        (self.settings.dialect, self.context.tokens) = written;
         bound
     }
 }

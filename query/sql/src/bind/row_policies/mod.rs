@@ -12,7 +12,7 @@ use std::rc::Rc;
 use sqlparser::ast::Expr as Ast;
 use stoa_plan::functions::{Function, MySqlTimeFunction};
 use stoa_plan::internal::into_conjuncts;
-use stoa_plan::names::{TableName, shown};
+use stoa_plan::names::shown;
 use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Field, Node, Plan, Query, barrier};
 
 use super::operators::balanced;
@@ -94,27 +94,16 @@ impl Queries<'_, '_> {
         if self.namespace.filtered.iter().any(|outer| outer.name == table.name) {
             return Err(SqlError::new(format!("the row policies of table '{}' are recursive", shown(&table.name))));
         }
-        let scopes = &mut *self.scopes;
-        let outside = (
-            replace(&mut scopes.stack, vec![scope]),
-            take(&mut scopes.named),
-            take(&mut scopes.rounds),
-            take(&mut scopes.values),
-        );
-        let search_path = replace(&mut self.namespace.search_path, SearchPath::StoredView);
-        let database = replace(&mut self.namespace.database, TableName::decode(&table.name).database.map(str::to_owned));
-        let settings = self.settings.enter_policies(clock);
-        self.namespace.filtered.push(Rc::new(table));
-        self.namespace.views += 1;
+        let (table, settings) = (Rc::new(table), self.settings.enter_policies(clock));
+        self.namespace.filtered.push(table.clone());
         // Whoever may replace a function would decide what the policy allows.
         let functions = replace(&mut self.namespace.functions, Inlining::new(Some("a row policy")));
-        let bound = bind(self).map(|bound| (bound, self.scopes.pop()));
+        let bound = self.with_own_names(&table.name, vec![scope], SearchPath::StoredView, |binder| {
+            bind(binder).map(|bound| (bound, binder.scopes.pop()))
+        });
         self.namespace.functions = functions;
-        self.namespace.views -= 1;
         self.namespace.filtered.pop();
         self.settings.leave_policies(settings);
-        (self.namespace.database, self.namespace.search_path) = (database, search_path);
-        (self.scopes.stack, self.scopes.named, self.scopes.rounds, self.scopes.values) = outside;
         bound
     }
 
