@@ -5,7 +5,7 @@ use stoa_testing::wait_until;
 use crate::deployments::{Deployment, Server, create_user, on_both};
 use crate::isolation::connection::Connection;
 
-on_both!(roles_and_delegation, column_privileges, logins_and_their_audit, grants_follow_their_objects);
+on_both!(roles_and_delegation, column_privileges, logins_and_their_audit, grants_follow_their_objects, routine_privileges);
 
 /// Runs lines of `user: statements => result` in one session of each user. An error is given by its number and a part of its message.
 pub fn script(deployment: &Deployment, lines: &str) {
@@ -78,6 +78,21 @@ fn roles_and_delegation(deployment: &mut Deployment) {
     script(
         deployment,
         "ada: SELECT a FROM t => 1 \n boss: DROP ROLE staff; CREATE ROLE staff \n ada: SELECT a FROM t => error 1142",
+    );
+}
+
+fn routine_privileges(deployment: &mut Deployment) {
+    set_up(deployment, "SELECT 1");
+    script(
+        deployment,
+        "boss: GRANT CREATE VIEW ON stoa.* TO ada; GRANT CREATE ROUTINE ON stoa.* TO bob
+        ada: CREATE FUNCTION f() RETURNS INT RETURN 1 => error 1142
+        bob: CREATE VIEW v AS SELECT 1 AS one => error 1142
+        bob: CREATE FUNCTION f() RETURNS INT RETURN 1
+        bob: CREATE OR REPLACE FUNCTION f() RETURNS INT RETURN 2 => error 1142
+        boss: GRANT ALTER ROUTINE ON stoa.* TO bob
+        bob: CREATE OR REPLACE FUNCTION f() RETURNS INT RETURN 2
+        boss: SELECT f() => 2",
     );
 }
 

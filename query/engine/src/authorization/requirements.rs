@@ -34,7 +34,7 @@ impl Requirements<'_> {
             Statement::CreateTable(table) | Statement::CreateTableAs { table, .. } => self.check_create_table(table),
             Statement::CreateView { name, or_replace, .. } => self.check_create_view(name, *or_replace),
             Statement::Function(statement) => match statement.action {
-                FunctionAction::Create { or_replace, .. } => self.check_create_view(&statement.key, or_replace),
+                FunctionAction::Create { or_replace, .. } => self.check_create(Right::CreateRoutine, &statement.key, or_replace),
                 FunctionAction::Drop { .. } => self.account.check_table(Privilege::Drop, &statement.key),
                 // It is checked like a call.
                 FunctionAction::ShowCreate => Ok(()),
@@ -115,7 +115,12 @@ impl Requirements<'_> {
     }
 
     fn check_create_view(&self, name: &str, or_replace: bool) -> Result<()> {
-        self.check_right(Right::CreateView, &self.place(name))?;
+        self.check_create(Right::CreateView, name, or_replace)
+    }
+
+    /// For a view or a function.
+    fn check_create(&self, right: Right, name: &str, or_replace: bool) -> Result<()> {
+        self.check_right(right, &self.place(name))?;
         if or_replace && self.account.has_relation(name) { self.account.check_table(Privilege::Drop, name) } else { Ok(()) }
     }
 
