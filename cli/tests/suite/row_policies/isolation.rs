@@ -3,7 +3,7 @@
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
-use super::{Session, Site, on_cluster};
+use super::{Session, Site, on_cluster, on_directory};
 
 const SETUP: &str = "
     CREATE TABLE t (id INT PRIMARY KEY, owner TEXT NOT NULL, tenant INT, n INT, note TEXT, KEY (n));
@@ -166,6 +166,11 @@ fn compare_worlds(site: &Site, policy_sets: &[&[&str]], seeds: &[u64], settings:
 #[test]
 fn other_tenants_rows_change_nothing() {
     on_cluster(1, 1, |site| compare_worlds(site, &POLICIES[..2], &[1], &["SET plan_cache = ON"]));
+}
+
+#[test]
+fn other_tenants_rows_change_nothing_in_a_data_directory() {
+    on_directory(|site| compare_worlds(site, &POLICIES[..2], &[1], &["SET plan_cache = ON"]));
 }
 
 #[test]

@@ -6,25 +6,46 @@ mod routes;
 
 use std::fmt::Write as _;
 use std::path::PathBuf;
+use std::sync::Arc;
 
+use arrow::array::RecordBatch;
 use arrow::util::display::array_value_to_string;
-use stoa_client::{Cancelled, Client, Output, Rows};
+use stoa_client::{Cancelled, Client, Output};
+use stoa_engine::internal::Principal;
+use stoa_engine::{Error, Outcome, Store};
+use stoa_exec::{CancelToken, Progress};
 use stoa_testing::wait_until;
 
 use crate::nodes::Cluster;
 
 /// A server or cluster with the administrator `boss`, and the users `ada` and `bob`, who have all other privileges.
 struct Site {
-    /// The administrator uses the first, and the other users the last.
-    addresses: Vec<String>,
+    entrance: Entrance,
     /// The folder whose files statements may use.
     files: PathBuf,
 }
 
+enum Entrance {
+    /// The administrator uses the first address, and the other users the last.
+    Coordinators(Vec<String>),
+    /// `stoa serve` has no native port, so sessions are opened on a data directory as it opens them.
+    Directory(Arc<dyn Store>),
+}
+
 impl Site {
     fn connect(&self, user: &str) -> Session {
-        let address = if user == "boss" { self.addresses.first() } else { self.addresses.last() }.unwrap();
-        Session(wait_until("the user can log in", || Client::builder([address]).user(user).password("secret").connect()))
+        match &self.entrance {
+            Entrance::Coordinators(addresses) => {
+                let address = if user == "boss" { addresses.first() } else { addresses.last() }.unwrap();
+                let connect = || Client::builder([address]).user(user).password("secret").connect();
+                Session::Remote(Box::new(wait_until("the user can log in", connect)))
+            }
+            Entrance::Directory(store) => {
+                let accounts = store.deployment().auth_context().unwrap().accounts;
+                let store = store.for_principal(user, Principal::logged_in(&accounts, user)).unwrap();
+                Session::Local(Box::new(stoa_engine::Session::new(store).with_files_below(vec![self.files.clone()].into())))
+            }
+        }
     }
 
     /// Creates the users other than `boss`.
@@ -50,22 +71,40 @@ fn on_cluster(coordinators: u32, leaves: u32, body: fn(&Site)) {
     let cluster = Cluster::start_with(coordinators, leaves, &[("STOA_FILES", files.path().to_str().unwrap())]);
     cluster.ok("CREATE USER boss IDENTIFIED BY 'secret'");
     let addresses = (0..coordinators as usize).map(|node| cluster.address(node)).collect();
-    body(&Site { addresses, files: files.path().to_owned() }.with_users());
+    body(&Site { entrance: Entrance::Coordinators(addresses), files: files.path().to_owned() }.with_users());
 }
 
-struct Session(Client);
+fn on_directory(body: fn(&Site)) {
+    let (data, files) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let owner = crate::ddl::open(&data.path().join("data"));
+    crate::ddl::ok(&owner, "CREATE USER boss IDENTIFIED BY 'secret'; GRANT ALL ON *.* TO boss");
+    body(&Site { entrance: Entrance::Directory(owner.store()), files: files.path().canonicalize().unwrap() }.with_users());
+}
+
+enum Session {
+    Remote(Box<Client>),
+    Local(Box<stoa_engine::Session>),
+}
 
 impl Session {
     /// All output of some statements, which ends with their error if they fail.
     fn output(&self, sql: &str) -> Result<String, String> {
         let mut text = String::new();
-        let done = self.0.execute(sql, &Cancelled::default(), &mut |output| {
-            match output {
-                Output::Rows(rows) => text += &lines(&rows),
-                Output::Text(words) | Output::Plan(words) => writeln!(text, "{words}").unwrap(),
-            }
-            Ok(())
-        });
+        let done = match self {
+            Session::Remote(client) => client.execute(sql, &Cancelled::default(), &mut |output| {
+                match output {
+                    Output::Rows(rows) => text += &lines(&rows.batches),
+                    Output::Text(words) | Output::Plan(words) => writeln!(text, "{words}").unwrap(),
+                }
+                Ok(())
+            }),
+            Session::Local(session) => session
+                .run(sql, &CancelToken::default(), &Progress::default(), &mut |outcome| {
+                    append(&mut text, outcome);
+                    Ok::<(), Error>(())
+                })
+                .map_err(Error::into_failure),
+        };
         done.map(|()| text.trim_end().to_owned()).map_err(|failure| format!("{text}{:?}: {failure}", failure.kind))
     }
 
@@ -80,10 +119,17 @@ impl Session {
     }
 }
 
+fn append(text: &mut String, outcome: Outcome) {
+    match outcome {
+        Outcome::Rows { batches, .. } | Outcome::More(batches) => text.push_str(&lines(&batches)),
+        Outcome::Done(words) | Outcome::Plan(words) => writeln!(text, "{words}").unwrap(),
+    }
+}
+
 /// One line per row, with commas between values.
-fn lines(rows: &Rows) -> String {
+fn lines(batches: &[RecordBatch]) -> String {
     let mut text = String::new();
-    for batch in &rows.batches {
+    for batch in batches {
         for row in 0..batch.num_rows() {
             let values = batch.columns().iter().map(|column| array_value_to_string(column, row).unwrap());
             writeln!(text, "{}", Vec::from_iter(values).join(",")).unwrap();

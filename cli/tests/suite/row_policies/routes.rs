@@ -3,11 +3,13 @@
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int32Array, RecordBatch, StringArray};
+use stoa_engine::Error;
+use stoa_exec::{CancelToken, Progress};
 use stoa_plan::codec::encode;
 use stoa_plan::{ColumnId, DataType, Expr, Field, Node, Plan, Query, ROW_ADDRESS, Scan, ScanColumn};
 use stoa_testing::wait_until;
 
-use super::{Session, Site, lines, on_cluster};
+use super::{Entrance, Session, Site, append, lines, on_cluster, on_directory};
 
 const VIOLATION: &str = "the new row violates the row policies";
 const IDS: &str = "SELECT string_agg(id::TEXT, ' ' ORDER BY id) FROM t";
@@ -33,9 +35,19 @@ fn load(session: &Session, id: i32, owner: &str) -> stoa_client::Result<u64> {
         ("owner", Arc::new(StringArray::from(vec![owner]))),
         ("note", Arc::new(StringArray::from(vec![""]))),
     ];
-    let mut loader = session.0.load("t")?;
-    loader.push(&RecordBatch::try_from_iter(columns).unwrap())?;
-    loader.finish()
+    let batch = RecordBatch::try_from_iter(columns).unwrap();
+    match session {
+        Session::Remote(client) => {
+            let mut loader = client.load("t")?;
+            loader.push(&batch)?;
+            loader.finish()
+        }
+        Session::Local(session) => {
+            let mut loader = session.load("t").map_err(Error::into_failure)?;
+            loader.push(&batch).map_err(Error::into_failure)?;
+            loader.finish().map_err(Error::into_failure)
+        }
+    }
 }
 
 fn writes(site: &Site) {
@@ -125,7 +137,19 @@ fn submit(session: &Session, ordinal: u32, ty: DataType) -> Result<String, Strin
         revision: 0,
     };
     let query = Query { subplans: vec![], output: vec![scan.columns[0].field.clone()], root: Plan::new(Node::Scan(scan)) };
-    session.0.query_plan(&encode(&query).unwrap()).map(|rows| lines(&rows)).map_err(|failure| failure.message)
+    match session {
+        Session::Remote(client) => {
+            client.query_plan(&encode(&query).unwrap()).map(|rows| lines(&rows.batches)).map_err(|failure| failure.message)
+        }
+        Session::Local(session) => {
+            let mut text = String::new();
+            let done = session.run_plan(&query, &CancelToken::default(), &Progress::default(), &mut |outcome| {
+                append(&mut text, outcome);
+                Ok::<(), Error>(())
+            });
+            done.map(|()| text).map_err(|error| error.to_string())
+        }
+    }
 }
 
 fn plans(site: &Site) {
@@ -140,8 +164,12 @@ fn plans(site: &Site) {
         }
         assert_eq!(site.connect("ADA").ok(IDS), "1");
     }
-    let prepared = ada.0.prepare(IDS).unwrap();
-    let ids = || lines(&prepared.query(&[]).unwrap());
+    ada.ok(&format!("PREPARE ids AS {IDS}"));
+    let prepared = if let Session::Remote(client) = &ada { Some(client.prepare(IDS).unwrap()) } else { None };
+    let ids = || match &prepared {
+        Some(prepared) => lines(&prepared.query(&[]).unwrap().batches),
+        None => format!("{}\n", ada.ok("EXECUTE ids")),
+    };
     assert_eq!(ids(), "1\n");
     boss.ok("CREATE OR REPLACE ROW POLICY p ON t USING id = 2 TO ada");
     assert_eq!((ids().as_str(), bob.ok(IDS).as_str()), ("2\n", ""));
@@ -203,7 +231,8 @@ fn definitions(site: &Site) {
     boss.ok("ALTER TABLE t RENAME COLUMN owner TO login; ALTER TABLE t SORT KEY (note); ALTER TABLE t RENAME TO u");
     assert_eq!(ada.ok("SELECT string_agg(login, ' ') FROM u"), "ada");
     let backups = site.files.join("backups").to_str().unwrap().to_owned();
-    boss.ok(&format!("BACKUP DATABASE stoa TO '{backups}'; RESTORE TABLE u AS restored FROM '{backups}'; DROP TABLE u"));
+    let name = if matches!(site.entrance, Entrance::Directory(_)) { "" } else { "stoa" };
+    boss.ok(&format!("BACKUP DATABASE {name} TO '{backups}'; RESTORE TABLE u AS restored FROM '{backups}'; DROP TABLE u"));
     ada.fails("UNDROP TABLE u AS stolen", "does not exist in the recycle bin");
     boss.ok(&format!(
         "UNDROP TABLE u AS recovered; RESTORE DATABASE stoa AS copy FROM '{backups}'; GRANT SELECT ON copy.* TO ada"
@@ -235,4 +264,25 @@ fn plans_and_settings_of_the_reader_change_no_policy() {
 #[test]
 fn policies_stay_with_their_table() {
     on_cluster(2, 1, definitions);
+}
+
+#[test]
+fn a_data_directory_checks_new_rows() {
+    on_directory(|site| {
+        writes(site);
+        pipelines(site);
+    });
+}
+
+#[test]
+fn a_data_directory_ignores_plans_and_settings_of_the_reader() {
+    on_directory(|site| {
+        plans(site);
+        settings(site);
+    });
+}
+
+#[test]
+fn a_data_directory_keeps_policies_with_their_table() {
+    on_directory(definitions);
 }
