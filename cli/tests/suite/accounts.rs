@@ -5,7 +5,13 @@ use stoa_testing::wait_until;
 use crate::deployments::{Deployment, Server, create_user, on_both};
 use crate::isolation::connection::Connection;
 
-on_both!(roles_and_delegation, column_privileges, logins_and_their_audit, grants_follow_their_objects);
+on_both!(
+    roles_and_delegation,
+    current_role_is_that_of_the_session,
+    column_privileges,
+    logins_and_their_audit,
+    grants_follow_their_objects
+);
 
 /// Runs lines of `user: statements => result` in one session of each user. An error is given by its number and a part of its message.
 fn script(deployment: &Deployment, lines: &str) {
@@ -133,6 +139,20 @@ fn column_privileges(deployment: &mut Deployment) {
         ada: SELECT id FROM u WHERE id = 1 => 1
         boss: REVOKE SELECT (id) ON u FROM ada
         ada: SELECT id FROM u WHERE id = 1 => error 1142",
+    );
+}
+
+fn current_role_is_that_of_the_session(deployment: &mut Deployment) {
+    set_up(deployment, "CREATE TABLE t (role_name TEXT, a INT); INSERT INTO t VALUES ('NONE', 1), ('`staff`@`%`', 2)");
+    script(
+        deployment,
+        "boss: CREATE ROLE staff; GRANT staff TO ada; GRANT SELECT ON t TO ada
+        boss: CREATE ROW POLICY p ON t USING role_name = current_role() TO ALL
+        ada: SELECT a FROM t => 1
+        ada: SELECT current_role() => NONE
+        ada: SET ROLE ALL
+        ada: SELECT a FROM t => 2
+        ada: SELECT current_role() => `staff`@`%`",
     );
 }
 

@@ -115,6 +115,10 @@ impl Catalog for Replay<'_> {
         self.moment.session.account_name()
     }
 
+    fn current_role(&self) -> String {
+        self.moment.session.current_role()
+    }
+
     fn timestamp(&self) -> Option<i64> {
         Some(self.moment.now)
     }
