@@ -152,7 +152,8 @@ fn current_role_is_that_of_the_session(deployment: &mut Deployment) {
         ada: SELECT current_role() => NONE
         ada: SET ROLE ALL
         ada: SELECT a FROM t => 2
-        ada: SELECT current_role() => `staff`@`%`",
+        ada: SELECT current_role() => `staff`@`%`
+        boss: CREATE TABLE d (s TEXT DEFAULT (current_role())) => error 1235 current_role() in a default",
     );
 }
 

@@ -86,6 +86,9 @@ impl Expressions<'_, '_> {
         if name == rows::PART {
             return self.part_of_row(call);
         }
+        if name == "current_role" {
+            self.settings.check_knows_roles()?;
+        }
         if let Some(value) = self.functions().of_session(&name, call) {
             return Ok(self.namespace.session_value(&name, value));
         }

@@ -114,6 +114,14 @@ impl<'a> Settings<'a> {
         Ok(value)
     }
 
+    /// Refuses `current_role()` in an expression that is bound without the roles of a session.
+    pub(super) fn check_knows_roles(&self) -> Result<(), SqlError> {
+        match self.catalog.refuses_functions() {
+            Some(place) if !self.in_policy => Err(SqlError::unsupported(format!("current_role() in {place}"))),
+            _ => Ok(()),
+        }
+    }
+
     /// The current value of a variable.
     pub(super) fn variable(&mut self, variable: &Variable) -> Result<Literal, SqlError> {
         self.input(Input::Variable(variable.clone()))
