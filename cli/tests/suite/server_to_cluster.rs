@@ -152,6 +152,23 @@ fn a_restore_that_fails_midway_leaves_nothing() {
 }
 
 #[test]
+fn a_failed_restore_is_removed_without_a_restart() {
+    use stoa_engine::{Embedded, Session};
+    use stoa_exec::{CancelToken, Progress, Settings};
+
+    let (data, folder) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    flip_bit(&backup_with_two_tables(folder.path()), |length| length / 2);
+    let store = Embedded::open(data.path(), stoa_columnstore::Options::default(), Settings::default(), 1, 1 << 28).unwrap();
+    let store = std::sync::Arc::new(store);
+    let objects = || (store.database().tables().len(), store.database().views().len());
+    let (before, session) = (objects(), Session::new(store.clone()));
+    let sql = format!("RESTORE DATABASE shop FROM '{}'", folder.path().display());
+    let restored = session.run(&sql, &CancelToken::default(), &Progress::default(), &mut |_| Ok::<_, stoa_engine::Error>(()));
+    assert!(restored.unwrap_err().to_string().contains("is damaged"));
+    assert_eq!(objects(), before);
+}
+
+#[test]
 fn accounts_are_a_checked_part_of_a_backup() {
     use stoa_engine::internal::{read_accounts, save_accounts};
 

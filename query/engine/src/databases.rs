@@ -112,10 +112,12 @@ fn is_staged(name: &str) -> bool {
 
 /// Deletes the databases whose restore a crash has interrupted.
 pub(crate) fn purge_staged(database: &Arc<Database>) -> Result<()> {
-    stored(database)
-        .iter()
-        .filter(|name| is_staged(name))
-        .try_for_each(|name| Ok(database.commit_schema(&purge(database, name)?)?))
+    stored(database).iter().filter(|name| is_staged(name)).try_for_each(|name| discard_staged(database, name))
+}
+
+/// Deletes a database that RESTORE has not published. It cannot have grants.
+pub(crate) fn discard_staged(database: &Arc<Database>, staged: &str) -> Result<()> {
+    Ok(database.commit_schema(&purge(database, staged)?)?)
 }
 
 /// The same as [`all`], including those in the recycle bin and those that are being restored.

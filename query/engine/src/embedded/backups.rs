@@ -96,7 +96,7 @@ fn load(store: &Embedded, source: &BackupDatabase<'_>, name: &str, cancel: &Canc
         .and_then(|()| check_target())
         .and_then(|()| databases::publish(database, &staged, &key));
     if loaded.is_err()
-        && let Err(error) = databases::purge(database, &staged)
+        && let Err(error) = databases::discard_staged(database, &staged)
     {
         tracing::warn!(database = name, %error, "could not remove a failed restore; the next start will");
     }
