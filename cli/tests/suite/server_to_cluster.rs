@@ -169,6 +169,35 @@ fn a_failed_restore_is_removed_without_a_restart() {
 }
 
 #[test]
+fn accounts_move_to_a_cluster_and_back() {
+    let (server, folder) = (Place::new(), tempfile::tempdir().unwrap());
+    let (place, source) = (folder.path().display(), folder.path().to_str().unwrap());
+    server.csv(&format!(
+        "CREATE DATABASE shop; CREATE TABLE shop.t AS SELECT 1 AS a UNION ALL SELECT 2; CREATE TABLE shop.secret (a INT);
+        CREATE ROLE reader; GRANT SELECT ON shop.t TO reader; CREATE ROW POLICY p ON shop.t USING a = 2 TO reader;
+        CREATE USER ada IDENTIFIED BY 'of ada' DEFAULT ROLE reader; ALTER USER root IDENTIFIED BY 'of root';
+        BACKUP DATABASE TO '{place}/out' WITH USERS"
+    ));
+    let accounts = "SHOW USERS; SHOW CREATE USER ada; SHOW GRANTS FOR ada USING reader";
+    let cluster = Cluster::start_with(1, 1, &[("STOA_FILES", source)]);
+    cluster.ok(&format!("RESTORE DATABASE shop FROM '{place}/out' WITH USERS"));
+    let as_user = |user: &str, sql: &str| {
+        let mut command = cluster.command(&["sql", "--format", "csv", "-c", sql]);
+        succeeded(&command.env("STOA_USER", user).env("STOA_PASSWORD", format!("of {user}")).output().unwrap())
+    };
+    assert_eq!(as_user("root", accounts).unwrap(), server.csv(accounts));
+    assert_eq!(as_user("ada", "SELECT a FROM shop.t").unwrap(), "a\n2\n");
+    assert!(as_user("ada", "SELECT a FROM shop.secret").unwrap_err().contains("permission denied"));
+
+    let backup = format!("BACKUP DATABASE shop TO '{place}/back' WITH USERS");
+    assert!(as_user("ada", &backup).unwrap_err().contains("permission denied"));
+    as_user("root", &backup).unwrap();
+    let restore = format!("RESTORE DATABASE shop FROM '{place}/back'");
+    assert_eq!(Place::new().csv(&format!("{restore}; SHOW USERS")), "User\nroot\n");
+    assert_eq!(Place::new().csv(&format!("{restore} WITH USERS; {accounts}")), server.csv(accounts));
+}
+
+#[test]
 fn accounts_are_a_checked_part_of_a_backup() {
     use stoa_engine::internal::{read_accounts, save_accounts};
 
