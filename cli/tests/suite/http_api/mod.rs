@@ -96,6 +96,19 @@ fn requests_have_the_privileges_of_their_user() {
 }
 
 #[test]
+fn errors_of_accounts_have_the_numbers_of_the_mysql_port() {
+    let folder = tempfile::tempdir().unwrap();
+    let server = Server::start(folder.path(), "secret", &[]);
+    for sql in ["CREATE TABLE t (a INT, b INT)", "CREATE USER ada IDENTIFIED BY 'of ada'", "GRANT SELECT (a) ON t TO ada"] {
+        server.api.exec(sql);
+    }
+    let (ada, request) = (server.api.as_user("ada", "of ada"), json!({ "sql": "SELECT b FROM t" }));
+    ada.call("exec", &request).failed(403, "Error 1143");
+    server.api.exec("ALTER USER ada ACCOUNT LOCK");
+    ada.call("exec", &request).failed(401, "Error 3118");
+}
+
+#[test]
 fn web_pages_run_nothing() {
     let folder = tempfile::tempdir().unwrap();
     let server = Server::start(folder.path(), "", &[]);

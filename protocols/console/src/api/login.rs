@@ -32,7 +32,7 @@ pub(super) fn enter(
         from: exchange.request().from.unwrap_or(IpAddr::from([0, 0, 0, 0])),
     };
     // An error without a number of its own is one of the node, such as a missing leader.
-    let session = console.backend.enter(&client).map_err(|error| match error.code {
+    let session = console.backend.log_in(&client).map_err(|error| match error.number.basic() {
         ErrorCode::Unknown => Refusal { status: 503, error },
         _ => error.into(),
     })?;

@@ -11,9 +11,10 @@ mod rows;
 mod statement;
 
 use stoa_error::{Failure, FailureKind};
-use stoa_rpc::internal::{BodyError, PLAIN, WebExchange};
+use stoa_rpc::internal::{BodyError, ClientError, PLAIN, WebExchange};
 use stoa_rpc::{MySqlError, WebResponse};
-use stoa_server::{ErrorCode, error_of};
+use stoa_server::ErrorCode;
+use stoa_server::internal::client_error;
 
 use self::statement::Shape;
 use crate::{Console, JSON};
@@ -24,12 +25,12 @@ const PING: &str = "/ping";
 #[derive(Debug)]
 struct Refusal {
     status: u16,
-    error: MySqlError,
+    error: ClientError,
 }
 
 impl Refusal {
     fn new(status: u16, code: ErrorCode, message: impl Into<String>) -> Refusal {
-        Refusal { status, error: MySqlError::new(code, message) }
+        Refusal { status, error: MySqlError::new(code, message).into() }
     }
 
     /// The request itself is wrong.
@@ -39,14 +40,20 @@ impl Refusal {
 
     /// Clients of the Data API take the error number from this form.
     fn response(&self) -> WebResponse {
-        let MySqlError { code, message } = &self.error;
-        plain(self.status, format!("Error {} ({}): {message}\n", code.number(), code.state()))
+        let (number, state) = self.error.number.on_wire();
+        plain(self.status, format!("Error {number} ({state}): {}\n", self.error.message))
     }
 }
 
 impl From<MySqlError> for Refusal {
     fn from(error: MySqlError) -> Refusal {
-        let status = match error.code {
+        ClientError::from(error).into()
+    }
+}
+
+impl From<ClientError> for Refusal {
+    fn from(error: ClientError) -> Refusal {
+        let status = match error.number.basic() {
             ErrorCode::AccessDenied => 401,
             ErrorCode::TableAccessDenied | ErrorCode::DatabaseAccessDenied | ErrorCode::PrivilegeDenied => 403,
             ErrorCode::NoSuchTable | ErrorCode::UnknownDatabase => 404,
@@ -59,7 +66,7 @@ impl From<MySqlError> for Refusal {
 
 impl From<Failure> for Refusal {
     fn from(failure: Failure) -> Refusal {
-        let refusal = Refusal::from(error_of(&failure));
+        let refusal = Refusal::from(client_error(&failure));
         let status = match failure.kind {
             FailureKind::Denied => 403,
             FailureKind::Retryable | FailureKind::Altered | FailureKind::Memory | FailureKind::Cancelled => 503,

@@ -162,7 +162,7 @@ impl Output<'_> {
             Err(refusal) if self.stream.is_none() => return Err(refusal),
             Err(Refusal { error, .. }) => {
                 self.bytes.extend_from_slice(b",\"error\":");
-                append(&json!({ "code": error.code.number(), "message": error.message }), &mut self.bytes);
+                append(&json!({ "code": error.number.on_wire().0, "message": error.message }), &mut self.bytes);
             }
             Ok(()) => {}
         }
