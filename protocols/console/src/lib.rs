@@ -52,6 +52,7 @@ const SCRIPT: &str = "text/javascript; charset=utf-8";
 pub struct Console {
     backend: Arc<dyn Backend>,
     logins: Arc<Logins>,
+    audited: api::AuditedLogins,
     /// Whether users need a password.
     guarded: bool,
     /// Where uploads wait that cannot be read as a stream.
@@ -82,7 +83,13 @@ impl Console {
     /// The page over a backend; `guarded`: users need a password.
     #[must_use]
     pub fn new(backend: Arc<dyn Backend>, guarded: bool) -> Console {
-        Console { backend, logins: Logins::start(), guarded, spool_folder: std::env::temp_dir() }
+        Console {
+            backend,
+            logins: Logins::start(),
+            audited: api::AuditedLogins::default(),
+            guarded,
+            spool_folder: std::env::temp_dir(),
+        }
     }
 
     /// The same, with another folder for the temporary files of uploads.

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use stoa_engine::Session;
 use stoa_engine::internal::{Accounts, Caller, admit, log_login, matching_hash, native_digest};
 use stoa_error::{Cause, FailureKind};
-use stoa_mysql::{Digest, ErrorCode, sha1_digest, sha2_digest};
+use stoa_mysql::{Capabilities, Digest, ErrorCode, sha1_digest, sha2_digest};
 use stoa_rpc::internal::ClientError;
 use stoa_rpc::{MySqlClient, MySqlError, Security};
 
@@ -121,12 +121,15 @@ pub fn wrong_password(client: &MySqlClient) -> ClientError {
     access_denied(client, "").into()
 }
 
-/// Logs a login and passes its result on. Further sessions of a console login are no logins.
+/// Logs a login and passes its result on. On other ports than MySQL's, a session without a password is no new login: it is a console
+/// tab, or an HTTP request, which that port logs at intervals.
 ///
 /// # Errors
 /// That of the login.
 pub fn audited<T>(client: &MySqlClient, result: Result<T, ClientError>) -> Result<T, ClientError> {
-    let program = client.attributes.iter().find(|(name, _)| name == "program_name").filter(|_| client.connection == 0);
+    // A MySQL client chooses its own attributes, and always has a capability.
+    let is_other_port = client.capabilities == Capabilities::default();
+    let program = client.attributes.iter().find(|(name, _)| name == "program_name").filter(|_| is_other_port);
     if program.is_none() || client.password.is_some() || result.is_err() {
         let port = program.map_or("MySQL", |(_, name)| name);
         log_login(&client.user, client.from, port, result.as_ref().err().map(|error| error.message.as_str()));

@@ -109,6 +109,20 @@ fn errors_of_accounts_have_the_numbers_of_the_mysql_port() {
 }
 
 #[test]
+fn the_audit_log_names_the_port_and_does_not_list_every_request() {
+    let cluster = Cluster::with(1, 1);
+    let api = coordinators(&cluster).remove(0);
+    for _ in 0..20 {
+        api.exec("SELECT 1");
+    }
+    api.as_user("eve", "wrong").call("exec", &json!({ "sql": "SELECT 1" })).failed(401, "Error 1045");
+    let logs = std::fs::read_to_string(cluster.path().join("coordinator1.log")).unwrap();
+    let logins = logs.matches(r#"login user="root" client="127.0.0.1" port="stoa http""#).count();
+    assert!((1..20).contains(&logins) && !logs.contains(r#"port="MySQL""#), "{logs}");
+    assert!(logs.contains(r#"login failed user="eve" client="127.0.0.1" port="stoa http""#), "{logs}");
+}
+
+#[test]
 fn web_pages_run_nothing() {
     let folder = tempfile::tempdir().unwrap();
     let server = Server::start(folder.path(), "", &[]);

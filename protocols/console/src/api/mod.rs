@@ -16,6 +16,7 @@ use stoa_rpc::{MySqlError, WebResponse};
 use stoa_server::ErrorCode;
 use stoa_server::internal::client_error;
 
+pub(crate) use self::login::AuditedLogins;
 use self::statement::Shape;
 use crate::{Console, JSON};
 
