@@ -96,6 +96,33 @@ fn requests_have_the_privileges_of_their_user() {
 }
 
 #[test]
+fn errors_of_accounts_have_the_numbers_of_the_mysql_port() {
+    let folder = tempfile::tempdir().unwrap();
+    let server = Server::start(folder.path(), "secret", &[]);
+    for sql in ["CREATE TABLE t (a INT, b INT)", "CREATE USER ada IDENTIFIED BY 'of ada'", "GRANT SELECT (a) ON t TO ada"] {
+        server.api.exec(sql);
+    }
+    let (ada, request) = (server.api.as_user("ada", "of ada"), json!({ "sql": "SELECT b FROM t" }));
+    ada.call("exec", &request).failed(403, "Error 1143");
+    server.api.exec("ALTER USER ada ACCOUNT LOCK");
+    ada.call("exec", &request).failed(401, "Error 3118");
+}
+
+#[test]
+fn the_audit_log_names_the_port_and_does_not_list_every_request() {
+    let cluster = Cluster::with(1, 1);
+    let api = coordinators(&cluster).remove(0);
+    for _ in 0..20 {
+        api.exec("SELECT 1");
+    }
+    api.as_user("eve", "wrong").call("exec", &json!({ "sql": "SELECT 1" })).failed(401, "Error 1045");
+    let logs = std::fs::read_to_string(cluster.path().join("coordinator1.log")).unwrap();
+    let logins = logs.matches(r#"login user="root" client="127.0.0.1" port="stoa http""#).count();
+    assert!((1..20).contains(&logins) && !logs.contains(r#"port="MySQL""#), "{logs}");
+    assert!(logs.contains(r#"login failed user="eve" client="127.0.0.1" port="stoa http""#), "{logs}");
+}
+
+#[test]
 fn web_pages_run_nothing() {
     let folder = tempfile::tempdir().unwrap();
     let server = Server::start(folder.path(), "", &[]);
