@@ -10,7 +10,8 @@ on_both!(
     current_role_is_that_of_the_session,
     column_privileges,
     logins_and_their_audit,
-    grants_follow_their_objects, routine_privileges
+    grants_follow_their_objects,
+    routine_privileges
 );
 
 /// Runs lines of `user: statements => result` in one session of each user. An error is given by its number and a part of its message.
