@@ -234,11 +234,7 @@ impl Catalog {
                 self.rename_table(database, from, *before, definition)?;
             }
             Command::CreateView { database, name, sql, or_replace } => {
-                let database = self.database_mut(database)?;
-                if !(*or_replace && database.views.contains_key(&name.to_lowercase())) {
-                    database.check_free(name)?;
-                }
-                database.views.insert(name.to_lowercase(), (name.clone(), sql.clone()));
+                self.database_mut(database)?.add_view(name, sql, *or_replace)?
             }
             Command::DropView { database, name } => {
                 let removed = self.database_mut(database)?.views.remove(&name.to_lowercase());
@@ -468,6 +464,14 @@ impl Database {
             *other = Definition::new(def);
         }
         self.tables.insert(name.to_lowercase(), definition.clone());
+    }
+
+    fn add_view(&mut self, name: &str, sql: &str, or_replace: bool) -> Applied {
+        if !(or_replace && self.views.contains_key(&name.to_lowercase())) {
+            self.check_free(name)?;
+        }
+        self.views.insert(name.to_lowercase(), (name.to_owned(), sql.to_owned()));
+        Ok(())
     }
 
     fn check_free(&self, name: &str) -> Applied {

@@ -177,8 +177,12 @@ pub(crate) fn set_collation(database: &Arc<Database>, name: &str, collation: &st
 
 /// The default collation of a database; `None` if it declares none.
 pub(crate) fn collation(database: &Database, name: &str) -> Option<Collation> {
-    let text = database.view(&entry_key(name))?;
-    Collation::split(&text).1
+    collation_in(&database.view(&entry_key(name))?)
+}
+
+/// The default collation in the text of a database's entry.
+pub(crate) fn collation_in(entry: &str) -> Option<Collation> {
+    Collation::split(entry).1
 }
 
 fn entry_key(name: &str) -> String {

@@ -216,6 +216,7 @@ pub enum Statement {
     /// A statement about pipelines.
     Pipeline(Box<pipeline::PipelineStatement>),
     /// A statement about a SQL function.
+    #[doc(hidden)]
     Function(Box<function::FunctionStatement>),
     /// A statement about materialized views.
     MaterializedView(MaterializedViewStatement),
@@ -238,6 +239,7 @@ pub enum Statement {
     /// `ALTER TABLE` with a SORT KEY or SHARD KEY clause.
     AlterKeys(Alter, Box<StorageKeys>),
     /// `BACKUP DATABASE` or `RESTORE DATABASE`, followed by `WITH USERS`.
+    #[doc(hidden)]
     WithUsers(AdminCommand),
     /// `ALTER PIPELINE ... SKIP FILE`.
     SkipPipelineFile {
@@ -247,6 +249,7 @@ pub enum Statement {
         file: String,
     },
     /// A statement about row policies.
+    #[doc(hidden)]
     RowPolicy(Box<row_policy::RowPolicyStatement>),
     /// A statement about users or roles that is no [`AdminCommand`].
     #[doc(hidden)]

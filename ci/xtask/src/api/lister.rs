@@ -135,6 +135,9 @@ fn describe_enum(item: &syn::ItemEnum, is_exhaustive: bool, scope: &mut Scope<'_
         let discriminant = if is_castable { format!("{base}{offset}") } else { String::new() };
         let marker = if attributes.non_exhaustive { "non_exhaustive" } else { "" };
         entry.add("variant", &variant.ident.to_string(), gated(&format!("{marker}{shape}{discriminant}"), &attributes.features));
+        if attributes.hidden {
+            entry.hide("variant", &variant.ident.to_string());
+        }
         add_conversions(&variant.fields, &attributes.features, scope, &mut entry);
         offset += 1;
     }

@@ -17,7 +17,7 @@ use crate::api::tree::{Id, Tree};
 const MAX_METHODS: usize = 100;
 
 /// The types above the limit, each with its exact count. Lower a ceiling when its type shrinks; never raise one or add a row.
-const CEILINGS: &[(&str, usize)] = &[("stoa_coordinator::ClusterAdmin", 156), ("stoa_columnstore::Database", 147)];
+const CEILINGS: &[(&str, usize)] = &[("stoa_coordinator::ClusterAdmin", 155), ("stoa_columnstore::Database", 147)];
 
 /// The number of types that a failure lists.
 const LISTED: usize = 10;

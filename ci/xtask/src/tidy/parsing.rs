@@ -17,9 +17,21 @@ const PARSING: [&str; 9] = [
     "Tokenizer::",
 ];
 /// The functions that take the text of a stored definition, and the files that have one.
-const STORED: [(&str, &[&str]); 4] = [
+const STORED: [(&str, &[&str]); 5] = [
     ("pipeline_tokens", &["changes/pipeline.rs"]),
-    ("view_tokens", &["search_path.rs", "view_text.rs"]),
+    (
+        "view_tokens",
+        &[
+            "search_path.rs",
+            "view_text.rs",
+            "row_policies/mod.rs",
+            "row_policies/text.rs",
+            "sql_functions/arguments.rs",
+            "sql_functions/definition.rs",
+            "sql_functions/mod.rs",
+        ],
+    ),
+    ("written_tokens", &["row_policies/text.rs"]),
     ("stored_tokens", &["changes/defaults.rs", "listing.rs", "stored_defaults.rs"]),
     ("definition_tokens", &["row_query.rs"]),
 ];

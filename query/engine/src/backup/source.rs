@@ -11,7 +11,6 @@ use stoa_catalog::Definition;
 use stoa_columnstore::{BackupTable, TableDef, TableKind, TableState};
 use stoa_error::Cause;
 use stoa_exec::CancelToken;
-use stoa_plan::Collation;
 use stoa_plan::names::{LocalName, TableName};
 
 use super::{Definitions, Origin};
@@ -189,7 +188,7 @@ fn describe(manifest: &OpenManifest, names: Names) -> (Definitions, Directory) {
         tables: own.into_iter().map(|def| Definition::new(TableDef::clone(&names.seen_def(def)))).collect(),
         views: views.iter().filter_map(|(key, text)| Some((names.own(key)?.to_owned(), text.clone()))).collect(),
         asynchronous: false,
-        collation: entry.and_then(|(_, text)| Collation::split(text).1).map(|collation| collation.to_string()),
+        collation: entry.and_then(|(_, text)| crate::databases::collation_in(text)).map(|collation| collation.to_string()),
         bytes: None,
     };
     let other_tables = others.into_iter().map(|def| names.seen_def(def)).collect();

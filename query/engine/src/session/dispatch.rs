@@ -222,12 +222,7 @@ impl Dispatcher {
             Statement::DescribeFile(file) => describe::describe_file(self.queries(), file),
             Statement::DescribeQuery(query) => describe::describe_query(self.queries(), query),
             Statement::Copy(copy) => done(copy::copy(self.writes(), copy, self.cx().client_dialect(), cancel)?),
-            #[cfg(feature = "backup")]
-            Statement::Admin(command) => {
-                crate::ddl::restore::administer(self.writes(), &self.cx().file_access().confine(command)?, cancel)
-            }
-            #[cfg(not(feature = "backup"))]
-            Statement::Admin(command) => self.store().administer(&self.cx().file_access().confine(command)?, cancel),
+            Statement::Admin(command) => self.run_command(command, cancel),
             Statement::WithUsers(command) => self.administer_with_users(command, cancel),
             Statement::Insert(_) | Statement::Update(_) | Statement::Delete(_) | Statement::Merge(_) => {
                 return self.invoke(&run::invocation(self.writes(), statement)?, cancel, progress, out);
@@ -250,6 +245,14 @@ impl Dispatcher {
             Statement::LeaveOut { offline } => done(self.store().deployment().leave_out(*offline)?),
         };
         out.send(with_visible_names(outcome?))
+    }
+
+    fn run_command(&self, command: &AdminCommand, cancel: &CancelToken) -> Result<Outcome> {
+        let command = self.cx().file_access().confine(command)?;
+        #[cfg(feature = "backup")]
+        return crate::ddl::restore::administer(self.writes(), &command, cancel);
+        #[cfg(not(feature = "backup"))]
+        self.store().administer(&command, cancel)
     }
 
     fn administer_with_users(&self, command: &AdminCommand, cancel: &CancelToken) -> Result<Outcome> {

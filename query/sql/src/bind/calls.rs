@@ -40,7 +40,7 @@ impl Expressions<'_, '_> {
         if call.name.0.len() == 2
             && let Some(found) = self.namespace.find_function(&call.name, self.settings)?
         {
-            return self.stored_call(call, &found);
+            return super::sql_functions::stored_call(self, call, &found);
         }
         if let Some(plain) = self.scopes.with_series_timestamp(call, self.columns)?.or_else(|| self.method(call)) {
             return self.function(&plain);
@@ -124,7 +124,10 @@ impl Expressions<'_, '_> {
             None if matches!(name.as_str(), "charset" | "coercibility" | "collation" | "collation_version") => {
                 self.calls().arguments(&name, call).and_then(|args| self.conversions().collation_property(&name, args))
             }
-            None => self.functions().pipeline_function(&name, call).unwrap_or_else(|| self.other_call(&name, call)),
+            None => self
+                .functions()
+                .pipeline_function(&name, call)
+                .unwrap_or_else(|| super::sql_functions::other_call(self, &name, call)),
         }
     }
 

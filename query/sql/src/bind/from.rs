@@ -94,7 +94,7 @@ impl Queries<'_, '_> {
 
     /// A join with a table that may read those to its left.
     fn beside(&mut self, left: Source, right: &TableFactor, how: &Joined<'_>) -> Result<Source, SqlError> {
-        if let Some(rows) = self.inline_table(right, &left.columns)? {
+        if let Some(rows) = super::sql_functions::inline_table(self, right, &left.columns)? {
             return self.join(left, rows, how);
         }
         if let Some((call, numbered, alias)) = function(right)? {
@@ -144,7 +144,7 @@ impl Queries<'_, '_> {
     /// A table by itself.
     fn factor(&mut self, factor: &TableFactor) -> Result<Source, SqlError> {
         clauses::of_table(factor)?;
-        if let Some(rows) = self.inline_table(factor, &[])? {
+        if let Some(rows) = super::sql_functions::inline_table(self, factor, &[])? {
             return Ok(rows);
         }
         if let Some((call, numbered, alias)) = function(factor)? {

@@ -223,8 +223,8 @@ impl Subqueries for QueryContext {
 
     fn inline(&mut self, enclosing: Enclosing<'_, '_>, call: &Call, function: &Found) -> Result<Expr, SqlError> {
         let Enclosing { plans: Plans { settings, columns, budget, subplans }, scopes, namespace, lifting, variables } = enclosing;
-        Queries { settings, columns, budget, subplans, scopes, namespace, lifting, variables, context: self }
-            .inline_scalar(call, function)
+        let mut queries = Queries { settings, columns, budget, subplans, scopes, namespace, lifting, variables, context: self };
+        super::sql_functions::inline_scalar(&mut queries, call, function)
     }
 }
 

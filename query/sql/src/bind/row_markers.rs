@@ -32,7 +32,7 @@ impl Queries<'_, '_> {
 impl Expressions<'_, '_> {
     /// The argument of `count([DISTINCT] table.*)`.
     pub(super) fn counted_row(&mut self, table: &ObjectName, distinct: bool) -> Result<Expr, SqlError> {
-        let items = self.wildcard(Some(&SelectItemQualifiedWildcardKind::ObjectName(table.clone())), None)?;
+        let items = super::wildcards::wildcard(self, Some(&SelectItemQualifiedWildcardKind::ObjectName(table.clone())), None)?;
         let values: Vec<Expr> = items.into_iter().map(|item| item.value).collect();
         let known =
             self.scopes.current()?.row_markers.iter().find(|marker| marker.values == values).map(|marker| column(&marker.field));

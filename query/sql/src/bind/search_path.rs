@@ -22,6 +22,17 @@ use crate::{CatalogEntry, SqlError, file_tables};
 const TOKENS_PER_EXPRESSION: usize = 4;
 
 impl Queries<'_, '_> {
+    /// A table of which the user may read only some columns.
+    fn scan_readable(&mut self, name: &str, info: &crate::TableInfo, readable: &[String]) -> Result<Relation, SqlError> {
+        let mut relation = self.scan_series(info.clone());
+        // The policies come first, because they may read any column.
+        if let Some(filter) = self.namespace.catalog.row_filter(&info.name)? {
+            relation = super::row_policies::visible_rows(self, &info.name, relation, &filter)?;
+        }
+        self.columns.restrict(name, &relation.columns, readable);
+        Ok(relation)
+    }
+
     /// The rows that a name stands for. With `mentions`, a wide table may lack other columns.
     pub(super) fn relation(
         &mut self,
@@ -56,13 +67,7 @@ impl Queries<'_, '_> {
                 && self.namespace.definition.is_none()
                 && let Some(readable) = self.namespace.catalog.readable_columns(&name).filter(|columns| !columns.is_empty())
             {
-                let mut relation = self.scan_series(info.clone());
-                // The policies come first, because they may read any column.
-                if let Some(filter) = self.namespace.catalog.row_filter(&info.name)? {
-                    relation = self.visible_rows(&info.name, relation, &filter)?;
-                }
-                self.columns.restrict(&name, &relation.columns, &readable);
-                return Ok(relation);
+                return self.scan_readable(&name, info, &readable);
             }
             self.namespace.catalog.may_read_stored(&name)?;
         }
@@ -78,7 +83,7 @@ impl Queries<'_, '_> {
         match entry {
             Some(CatalogEntry::Table(info)) if let Some(filter) = self.namespace.catalog.row_filter(&info.name)? => {
                 let (table, rows) = (info.name.clone(), self.scan_series(info));
-                self.visible_rows(&table, rows, &filter)
+                super::row_policies::visible_rows(self, &table, rows, &filter)
             }
             Some(CatalogEntry::Table(info))
                 if let Some(mentions) = mentions

@@ -247,7 +247,7 @@ impl Queries<'_, '_> {
 
     fn items(&mut self, select: &Select) -> Result<Vec<Item>, SqlError> {
         if matches!(select.flavor, SelectFlavor::FromFirstNoSelect) {
-            return self.expressions().wildcard(None, None);
+            return super::wildcards::wildcard(&mut self.expressions(), None, None);
         }
         let mut items = Vec::with_capacity(select.projection.len());
         let written = self.written_names(select);
@@ -280,12 +280,13 @@ impl Queries<'_, '_> {
                     }
                 }
                 SelectItem::Wildcard(options) => {
-                    let all = self.expressions().wildcard(None, Some(options))?;
+                    let all = super::wildcards::wildcard(&mut self.expressions(), None, Some(options))?;
                     self.budget.charge(all.len(), self.columns)?;
                     items.extend(all);
                 }
                 SelectItem::QualifiedWildcard(kind, options) => {
-                    let own = self.expressions().wildcard(Some(kind), Some(options)).map_err(|error| placed(error, item))?;
+                    let own = super::wildcards::wildcard(&mut self.expressions(), Some(kind), Some(options))
+                        .map_err(|error| placed(error, item))?;
                     self.budget.charge(own.len(), self.columns)?;
                     items.extend(own);
                 }

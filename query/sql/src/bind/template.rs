@@ -49,6 +49,22 @@ pub(super) fn view_tokens(definition: &str, dialect: Dialect) -> Result<Vec<Toke
     Ok(file_tables::of_view(rewrite::tokenize_as(definition, dialect)?)?.0)
 }
 
+/// Whether a stored body names a file.
+pub(super) fn reads_files(definition: &str, dialect: Dialect) -> Result<bool, SqlError> {
+    Ok(!file_tables::of_view(rewrite::tokenize_as(definition, dialect)?)?.1.is_empty())
+}
+
+/// A call with NULL arguments. `None` unless the name is a plain word.
+pub(super) fn call_with_nulls(name: &str, arguments: usize, dialect: Dialect) -> Option<Expr> {
+    name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_').then_some(())?;
+    expr_of_tokens(&rewrite::tokenize_as(&format!("{name}({})", vec!["NULL"; arguments].join(", ")), dialect).ok()?).ok()
+}
+
+/// The tokens of a stored condition before any rewriting, for edits of its text.
+pub(super) fn written_tokens(condition: &str) -> Vec<TokenWithSpan> {
+    token::lex(condition, Dialect::Stoa).unwrap_or_default()
+}
+
 /// The query of [`view_tokens`].
 pub(super) fn view_query(tokens: &[TokenWithSpan]) -> Result<Query, SqlError> {
     tree::parse_query(tokens)

@@ -40,109 +40,106 @@ impl Queries<'_, '_> {
     }
 }
 
-impl Expressions<'_, '_> {
-    pub(super) fn wildcard(
-        &mut self,
-        table: Option<&SelectItemQualifiedWildcardKind>,
-        options: Option<&WildcardAdditionalOptions>,
-    ) -> Result<Vec<Item>, SqlError> {
-        let items = self.starred(table, options)?;
-        items.iter().try_for_each(|item| self.columns.check_readable(&item.value))?;
-        Ok(items)
-    }
+pub(super) fn wildcard(
+    binder: &mut Expressions<'_, '_>,
+    table: Option<&SelectItemQualifiedWildcardKind>,
+    options: Option<&WildcardAdditionalOptions>,
+) -> Result<Vec<Item>, SqlError> {
+    let items = starred(binder, table, options)?;
+    items.iter().try_for_each(|item| binder.columns.check_readable(&item.value))?;
+    Ok(items)
+}
 
-    fn starred(
-        &mut self,
-        table: Option<&SelectItemQualifiedWildcardKind>,
-        options: Option<&WildcardAdditionalOptions>,
-    ) -> Result<Vec<Item>, SqlError> {
-        let qualifier = table;
-        let (mut database, mut own) = (None, false);
-        let table = match table {
-            None => None,
-            Some(SelectItemQualifiedWildcardKind::ObjectName(name)) => {
-                if let [of, _] = &name.0[..] {
-                    database = of.as_ident().cloned();
-                    own = database.as_ref().is_some_and(|database| self.namespace.is_database(database, self.settings));
-                }
-                Some(last(name)?)
+fn starred(
+    binder: &mut Expressions<'_, '_>,
+    table: Option<&SelectItemQualifiedWildcardKind>,
+    options: Option<&WildcardAdditionalOptions>,
+) -> Result<Vec<Item>, SqlError> {
+    let qualifier = table;
+    let (mut database, mut own) = (None, false);
+    let table = match table {
+        None => None,
+        Some(SelectItemQualifiedWildcardKind::ObjectName(name)) => {
+            if let [of, _] = &name.0[..] {
+                database = of.as_ident().cloned();
+                own = database.as_ref().is_some_and(|database| binder.namespace.is_database(database, binder.settings));
             }
-            Some(SelectItemQualifiedWildcardKind::Expr(written)) => {
-                let whole = self.item(written)?;
-                let columns = self.functions().struct_columns(&whole, 1)?;
-                return self.with_star_options(columns, options.unwrap_or(&WildcardAdditionalOptions::default()));
-            }
-        };
-        let scope = self.scopes.current()?;
-        let is_meant = |column: &&Visible| match &table {
-            Some(table) => column.is_of(table, database.as_ref(), own),
-            None => column.starred,
-        };
-        let mut columns: Vec<Visible> =
-            scope.columns().iter().filter(is_meant).filter(|column| !self.namespace.is_address(column)).cloned().collect();
-        let is_table = !columns.is_empty();
-        if let (true, Some(database), Some(table), Some(column)) = (own, &database, &table, columns.first()) {
-            self.namespace.note_own_database(database, table, column.table.as_deref().unwrap_or_default())?;
+            Some(last(name)?)
         }
-        if let (false, Some(SelectItemQualifiedWildcardKind::ObjectName(name))) = (is_table, qualifier) {
-            let parts: Vec<Ident> = name.0.iter().filter_map(|part| part.as_ident().cloned()).collect();
-            columns = self.name(&parts).and_then(|whole| self.functions().struct_columns(&whole, 1)).unwrap_or_default();
+        Some(SelectItemQualifiedWildcardKind::Expr(written)) => {
+            let whole = binder.item(written)?;
+            let columns = binder.functions().struct_columns(&whole, 1)?;
+            return with_star_options(binder, columns, options.unwrap_or(&WildcardAdditionalOptions::default()));
         }
-        if columns.is_empty() {
-            return Err(match &table {
-                Some(table) => {
-                    let tables = self.scopes.current()?.columns().iter().filter_map(|column| column.table.as_deref());
-                    let message =
-                        format!("table '{}' does not exist in FROM{}", folded(table), did_you_mean(&table.value, tables));
-                    SqlError::at(message, table.span.start).because(Cause::NoTable)
-                }
-                None => SqlError::new("SELECT * needs a FROM"),
-            });
-        }
-        let Some(options) = options else { return Ok(columns.into_iter().map(item).collect()) };
-        if is_table && is_plain(options) {
-            let star = options.wildcard_token.0.span;
-            self.namespace.note_star(table.map_or(star, |table| table.span.union(&star)), &columns);
-            return Ok(columns.into_iter().map(item).collect());
-        }
-        self.with_star_options(columns, options)
+    };
+    let scope = binder.scopes.current()?;
+    let is_meant = |column: &&Visible| match &table {
+        Some(table) => column.is_of(table, database.as_ref(), own),
+        None => column.starred,
+    };
+    let mut columns: Vec<Visible> =
+        scope.columns().iter().filter(is_meant).filter(|column| !binder.namespace.is_address(column)).cloned().collect();
+    let is_table = !columns.is_empty();
+    if let (true, Some(database), Some(table), Some(column)) = (own, &database, &table, columns.first()) {
+        binder.namespace.note_own_database(database, table, column.table.as_deref().unwrap_or_default())?;
     }
+    if let (false, Some(SelectItemQualifiedWildcardKind::ObjectName(name))) = (is_table, qualifier) {
+        let parts: Vec<Ident> = name.0.iter().filter_map(|part| part.as_ident().cloned()).collect();
+        columns = binder.name(&parts).and_then(|whole| binder.functions().struct_columns(&whole, 1)).unwrap_or_default();
+    }
+    if columns.is_empty() {
+        return Err(match &table {
+            Some(table) => {
+                let tables = binder.scopes.current()?.columns().iter().filter_map(|column| column.table.as_deref());
+                let message = format!("table '{}' does not exist in FROM{}", folded(table), did_you_mean(&table.value, tables));
+                SqlError::at(message, table.span.start).because(Cause::NoTable)
+            }
+            None => SqlError::new("SELECT * needs a FROM"),
+        });
+    }
+    let Some(options) = options else { return Ok(columns.into_iter().map(item).collect()) };
+    if is_table && is_plain(options) {
+        let star = options.wildcard_token.0.span;
+        binder.namespace.note_star(table.map_or(star, |table| table.span.union(&star)), &columns);
+        return Ok(columns.into_iter().map(item).collect());
+    }
+    with_star_options(binder, columns, options)
+}
 
-    /// Applies ILIKE, EXCLUDE, REPLACE and RENAME.
-    fn with_star_options(
-        &mut self,
-        mut columns: Vec<Visible>,
-        options: &WildcardAdditionalOptions,
-    ) -> Result<Vec<Item>, SqlError> {
-        if let Some(pattern) = &options.opt_ilike {
-            let expression = stoa_functions::like_expression(&pattern.pattern, None);
-            let expression = stoa_functions::regex(&expression, "i").map_err(|error| crate::error::of_arrow(&error))?;
-            columns.retain(|column| expression.is_match(&column.name));
-        }
-        for name in left_out(options)? {
-            if !columns.iter().any(|column| matches(&name, &column.name)) {
-                let near = did_you_mean(&name.value, columns.iter().map(|column| column.name.as_str()));
-                let message = format!("excluded column '{}' does not exist{near}", folded(&name));
-                return Err(SqlError::at(message, name.span.start).because(Cause::NoColumn));
-            }
-            columns.retain(|column| !matches(&name, &column.name));
-        }
-        let mut items: Vec<Item> = columns.into_iter().map(item).collect();
-        for replacement in options.opt_replace.iter().flat_map(|replace| &replace.items) {
-            let value = self.value(&replacement.expr)?;
-            let at = find(&items, &replacement.column_name)?;
-            items[at].value = value;
-        }
-        let renamed = match &options.opt_rename {
-            Some(RenameSelectItem::Single(one)) => std::slice::from_ref(one),
-            Some(RenameSelectItem::Multiple(all)) => &all[..],
-            None => &[],
-        };
-        // All names refer to the columns before any renaming, so two can be swapped.
-        let places = renamed.iter().map(|rename| find(&items, &rename.ident)).collect::<Result<Vec<_>, _>>()?;
-        places.into_iter().zip(renamed).for_each(|(at, rename)| items[at].name = folded(&rename.alias));
-        Ok(items)
+/// Applies ILIKE, EXCLUDE, REPLACE and RENAME.
+fn with_star_options(
+    binder: &mut Expressions<'_, '_>,
+    mut columns: Vec<Visible>,
+    options: &WildcardAdditionalOptions,
+) -> Result<Vec<Item>, SqlError> {
+    if let Some(pattern) = &options.opt_ilike {
+        let expression = stoa_functions::like_expression(&pattern.pattern, None);
+        let expression = stoa_functions::regex(&expression, "i").map_err(|error| crate::error::of_arrow(&error))?;
+        columns.retain(|column| expression.is_match(&column.name));
     }
+    for name in left_out(options)? {
+        if !columns.iter().any(|column| matches(&name, &column.name)) {
+            let near = did_you_mean(&name.value, columns.iter().map(|column| column.name.as_str()));
+            let message = format!("excluded column '{}' does not exist{near}", folded(&name));
+            return Err(SqlError::at(message, name.span.start).because(Cause::NoColumn));
+        }
+        columns.retain(|column| !matches(&name, &column.name));
+    }
+    let mut items: Vec<Item> = columns.into_iter().map(item).collect();
+    for replacement in options.opt_replace.iter().flat_map(|replace| &replace.items) {
+        let value = binder.value(&replacement.expr)?;
+        let at = find(&items, &replacement.column_name)?;
+        items[at].value = value;
+    }
+    let renamed = match &options.opt_rename {
+        Some(RenameSelectItem::Single(one)) => std::slice::from_ref(one),
+        Some(RenameSelectItem::Multiple(all)) => &all[..],
+        None => &[],
+    };
+    // All names refer to the columns before any renaming, so two can be swapped.
+    let places = renamed.iter().map(|rename| find(&items, &rename.ident)).collect::<Result<Vec<_>, _>>()?;
+    places.into_iter().zip(renamed).for_each(|(at, rename)| items[at].name = folded(&rename.alias));
+    Ok(items)
 }
 
 impl Functions<'_, '_> {
@@ -191,7 +188,7 @@ impl Queries<'_, '_> {
         let columns: Vec<Visible> = match &meant {
             FunctionArgExpr::Wildcard => columns,
             FunctionArgExpr::WildcardWithOptions(options) if options.opt_replace.is_none() && options.opt_rename.is_none() => {
-                let kept = self.expressions().wildcard(None, Some(options))?;
+                let kept = wildcard(&mut self.expressions(), None, Some(options))?;
                 columns.into_iter().filter(|column| kept.iter().any(|item| item.value == column.value)).collect()
             }
             FunctionArgExpr::Expr(Ast::Array(names)) => {

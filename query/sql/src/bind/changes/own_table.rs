@@ -56,7 +56,7 @@ impl OwnTable {
             let mut rows = binder.scan(&info, true);
             ADDRESS.clone_into(&mut rows.columns[width].name);
             return match binder.namespace.catalog.row_filter(&info.name)? {
-                Some(filter) => binder.visible_rows(&info.name, rows, &filter),
+                Some(filter) => crate::bind::row_policies::visible_rows(binder, &info.name, rows, &filter),
                 None => Ok(rows),
             };
         }

@@ -50,94 +50,97 @@ impl Filtered {
     }
 }
 
-impl Queries<'_, '_> {
-    /// The rows of a table that pass a filter. `rows` is its scan.
-    pub(super) fn visible_rows(&mut self, table: &str, rows: Relation, filter: &RowFilter) -> Result<Relation, SqlError> {
-        let Relation { plan, columns } = rows;
-        let first = plan.fields().first().map(|field| field.id);
-        let (table, scope) = (Filtered::of(table, &plan), table_scope(text::TABLE, &columns, false));
-        let (plan, _) = self.apart_from_statement(table, filter.clock, scope, |binder| binder.filtered(plan, filter))?;
-        self.columns.filtered_later.extend(first.filter(|_| !is_filtered_by_scan(&plan)));
-        Ok(Relation { plan: barrier::above(plan), columns })
-    }
+/// The rows of a table that pass a filter. `rows` is its scan.
+pub(super) fn visible_rows(
+    binder: &mut Queries<'_, '_>,
+    table: &str,
+    rows: Relation,
+    filter: &RowFilter,
+) -> Result<Relation, SqlError> {
+    let Relation { plan, columns } = rows;
+    let first = plan.fields().first().map(|field| field.id);
+    let (table, scope) = (Filtered::of(table, &plan), table_scope(text::TABLE, &columns, false));
+    let (plan, _) = apart_from_statement(binder, table, filter.clock, scope, |binder| filtered(binder, plan, filter))?;
+    binder.columns.filtered_later.extend(first.filter(|_| !is_filtered_by_scan(&plan)));
+    Ok(Relation { plan: barrier::above(plan), columns })
+}
 
-    fn filtered(&mut self, mut plan: Plan, filter: &RowFilter) -> Result<Plan, SqlError> {
-        let (mut required, mut permissive): (Vec<_>, Vec<_>) = filter.policies.iter().partition(|policy| policy.restrictive);
-        if permissive.len() == 1 {
-            // By itself, a condition with a subquery can become a semi join.
-            required.insert(0, permissive.remove(0));
-        } else {
-            let mut conditions = vec![];
-            for policy in permissive {
-                conditions.push(self.in_policy(policy, |binder, written| {
-                    let condition = binder.expressions().condition(written)?;
-                    Ok(mysql::checked_filter(binder, condition))
-                })?);
-            }
-            let waiting = take(&mut self.scopes.current()?.waiting);
-            plan = self.plans().kept(plan, balanced(BinaryOp::Or, conditions).unwrap_or_else(|| boolean(false)), waiting);
+fn filtered(binder: &mut Queries<'_, '_>, mut plan: Plan, filter: &RowFilter) -> Result<Plan, SqlError> {
+    let (mut required, mut permissive): (Vec<_>, Vec<_>) = filter.policies.iter().partition(|policy| policy.restrictive);
+    if permissive.len() == 1 {
+        // By itself, a condition with a subquery can become a semi join.
+        required.insert(0, permissive.remove(0));
+    } else {
+        let mut conditions = vec![];
+        for policy in permissive {
+            conditions.push(in_policy(binder, policy, |binder, written| {
+                let condition = binder.expressions().condition(written)?;
+                Ok(mysql::checked_filter(binder, condition))
+            })?);
         }
-        for policy in required {
-            plan = self.in_policy(policy, |binder, written| binder.restricted(plan, written))?;
-        }
-        Ok(plan)
+        let waiting = take(&mut binder.scopes.current()?.waiting);
+        plan = binder.plans().kept(plan, balanced(BinaryOp::Or, conditions).unwrap_or_else(|| boolean(false)), waiting);
     }
+    for policy in required {
+        plan = in_policy(binder, policy, |binder, written| binder.restricted(plan, written))?;
+    }
+    Ok(plan)
+}
 
-    /// Binds the policies of a table in `scope`, which is all that they see of the statement.
-    fn apart_from_statement<T>(
-        &mut self,
-        table: Filtered,
-        clock: Option<i64>,
-        scope: Scope,
-        bind: impl FnOnce(&mut Self) -> Result<T, SqlError>,
-    ) -> Result<(T, Option<Scope>), SqlError> {
-        if self.namespace.filtered.iter().any(|outer| outer.name == table.name) {
-            return Err(SqlError::new(format!("the row policies of table '{}' are recursive", shown(&table.name))));
-        }
-        let (table, settings) = (Rc::new(table), self.settings.enter_policies(clock));
-        self.namespace.filtered.push(table.clone());
-        // Whoever may replace a function would decide what the policy allows.
-        let functions = replace(&mut self.namespace.functions, Inlining::new(Some("a row policy")));
-        let bound = self.with_own_names(&table.name, vec![scope], SearchPath::StoredView, |binder| {
-            bind(binder).map(|bound| (bound, binder.scopes.pop()))
-        });
-        self.namespace.functions = functions;
-        self.namespace.filtered.pop();
-        self.settings.leave_policies(settings);
-        bound
+/// Binds the policies of a table in `scope`, which is all that they see of the statement.
+fn apart_from_statement<'b, 'a, T>(
+    binder: &mut Queries<'b, 'a>,
+    table: Filtered,
+    clock: Option<i64>,
+    scope: Scope,
+    bind: impl FnOnce(&mut Queries<'b, 'a>) -> Result<T, SqlError>,
+) -> Result<(T, Option<Scope>), SqlError> {
+    if binder.namespace.filtered.iter().any(|outer| outer.name == table.name) {
+        return Err(SqlError::new(format!("the row policies of table '{}' are recursive", shown(&table.name))));
     }
+    let (table, settings) = (Rc::new(table), binder.settings.enter_policies(clock));
+    binder.namespace.filtered.push(table.clone());
+    // Whoever may replace a function would decide what the policy allows.
+    let functions = replace(&mut binder.namespace.functions, Inlining::new(Some("a row policy")));
+    let bound = binder.with_own_names(&table.name, vec![scope], SearchPath::StoredView, |binder| {
+        bind(binder).map(|bound| (bound, binder.scopes.pop()))
+    });
+    binder.namespace.functions = functions;
+    binder.namespace.filtered.pop();
+    binder.settings.leave_policies(settings);
+    bound
+}
 
-    /// Parses one condition and binds it with its own settings.
-    fn in_policy<T>(
-        &mut self,
-        policy: &PolicyCondition,
-        bind: impl FnOnce(&mut Self, &Ast) -> Result<T, SqlError>,
-    ) -> Result<T, SqlError> {
-        let StoredSql { text, dialect, native_types, .. } = StoredSql::decode(&policy.condition);
-        let tokens = template::view_tokens(text, dialect)?;
-        let table = self.namespace.filtered.last().cloned().unwrap_or_default();
-        let written = replace(&mut self.context.tokens, dialect.is_mysql().then(|| tokens.as_slice().into()));
-        (self.settings.dialect, self.settings.native_types) = (dialect, native_types);
-        // The scan has declared its columns for the dialect of the reader.
-        let declared = (take(&mut self.columns.years), take(&mut self.columns.precisions));
-        self.note_declared_precisions(&table.name, &table.ordinals, &table.fields);
-        mysql::note_years(self, &table.name, &table.ordinals, &table.fields);
-        let bound = on_deep_stack(&tokens, || {
-            self.budget.charge(tokens.len() / TOKENS_PER_EXPRESSION, self.columns)?;
-            let condition = template::expr_of_tokens(&tokens)?;
-            zones::within(Some(policy.zone), || bind(self, &condition))
-        });
-        self.context.tokens = written;
-        (self.columns.years, self.columns.precisions) = declared;
-        let bound = bound.and_then(|bound| match self.settings.varies() {
-            true => Err(SqlError::unsupported("a volatile function, a system table or database() in a row policy")),
-            false => Ok(bound),
-        });
-        bound.map_err(|error| {
-            let message = format!("in row policy '{}' of table '{}': {}", policy.name, shown(&table.name), error.message);
-            SqlError { message, location: None, ..error }
-        })
-    }
+/// Parses one condition and binds it with its own settings.
+fn in_policy<'b, 'a, T>(
+    binder: &mut Queries<'b, 'a>,
+    policy: &PolicyCondition,
+    bind: impl FnOnce(&mut Queries<'b, 'a>, &Ast) -> Result<T, SqlError>,
+) -> Result<T, SqlError> {
+    let StoredSql { text, dialect, native_types, .. } = StoredSql::decode(&policy.condition);
+    let tokens = template::view_tokens(text, dialect)?;
+    let table = binder.namespace.filtered.last().cloned().unwrap_or_default();
+    let written = replace(&mut binder.context.tokens, dialect.is_mysql().then(|| tokens.as_slice().into()));
+    (binder.settings.dialect, binder.settings.native_types) = (dialect, native_types);
+    // The scan has declared its columns for the dialect of the reader.
+    let declared = (take(&mut binder.columns.years), take(&mut binder.columns.precisions));
+    binder.note_declared_precisions(&table.name, &table.ordinals, &table.fields);
+    mysql::note_years(binder, &table.name, &table.ordinals, &table.fields);
+    let bound = on_deep_stack(&tokens, || {
+        binder.budget.charge(tokens.len() / TOKENS_PER_EXPRESSION, binder.columns)?;
+        let condition = template::expr_of_tokens(&tokens)?;
+        zones::within(Some(policy.zone), || bind(binder, &condition))
+    });
+    binder.context.tokens = written;
+    (binder.columns.years, binder.columns.precisions) = declared;
+    let bound = bound.and_then(|bound| match binder.settings.varies() {
+        true => Err(SqlError::unsupported("a volatile function, a system table or database() in a row policy")),
+        false => Ok(bound),
+    });
+    bound.map_err(|error| {
+        let message = format!("in row policy '{}' of table '{}': {}", policy.name, shown(&table.name), error.message);
+        SqlError { message, location: None, ..error }
+    })
 }
 
 /// The columns of a table under a qualifier. `bare`: they are found without it too.
@@ -230,7 +233,7 @@ pub fn bind_row_check(table: &TableInfo, filter: &RowFilter, catalog: &dyn Catal
         }
     });
     let columns = Vec::from_iter(rows.columns.pop());
-    let plan = binder.queries().visible_rows(&table.name, rows, filter)?.plan;
+    let plan = visible_rows(&mut binder.queries(), &table.name, rows, filter)?.plan;
     Ok(binder.finish(Relation { plan, columns })?.0)
 }
 
@@ -272,7 +275,7 @@ pub fn bind_visible_scan(
     let rows = binder.queries().scan_columns(&TableInfo { unique_keys: vec![], ..table.clone() }, &read, false);
     let scanned = rows.plan.fields();
     let columns = ordinals.iter().map(|ordinal| scanned[read.partition_point(|other| other < ordinal)].clone()).collect();
-    let plan = binder.queries().visible_rows(&table.name, rows, filter)?.plan;
+    let plan = visible_rows(&mut binder.queries(), &table.name, rows, filter)?.plan;
     let is_in_scan = binder.columns.filtered_later.is_empty();
     let mut query = binder.finish(Relation { plan, columns })?.0;
     query.root = if is_in_scan { barrier::above(query.root.take()) } else { sealed(query.root.take()) };

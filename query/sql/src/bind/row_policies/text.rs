@@ -15,7 +15,7 @@ use super::{Filtered, table_scope};
 use crate::bind::{Binder, template};
 use crate::dialect::StoredSql;
 use crate::statement::row_policy::{PolicyCondition, RowFilter};
-use crate::token::{self, Lines, is_one_of};
+use crate::token::{Lines, is_one_of};
 use crate::{Catalog, Dialect, SqlError, TableInfo};
 
 /// The qualifier.
@@ -52,9 +52,10 @@ pub fn stored_condition(policy: &PolicyCondition, table: &TableInfo, catalog: &d
     let mut binder = Binder::new(catalog, Dialect::Stoa);
     let rows = binder.queries().scan(table, false);
     let scope = table_scope(TableName::decode(&table.name).table, &rows.columns, true);
-    let (_, scope) = binder.queries().apart_from_statement(Filtered::of(&table.name, &rows.plan), None, scope, |binder| {
-        binder.in_policy(policy, |binder, written| binder.restricted(rows.plan, written))
-    })?;
+    let (_, scope) =
+        super::apart_from_statement(&mut binder.queries(), Filtered::of(&table.name, &rows.plan), None, scope, |binder| {
+            super::in_policy(binder, policy, |binder, written| binder.restricted(rows.plan, written))
+        })?;
     let mut places = vec![];
     for (id, name, _) in scope.into_iter().flat_map(|scope| scope.mentioned) {
         let Some(field) = rows.columns.iter().find(|field| field.id == id) else { continue };
@@ -82,7 +83,7 @@ struct Reference {
 }
 
 fn references(condition: &str) -> Vec<Reference> {
-    let (tokens, lines) = (token::lex(condition, Dialect::Stoa).unwrap_or_default(), Lines::new(condition));
+    let (tokens, lines) = (template::written_tokens(condition), Lines::new(condition));
     let (mut found, mut outer, mut may_be_in_subquery) = (vec![], vec![], false);
     for (at, token) in tokens.iter().enumerate() {
         match (&token.token, tokens.get(at + 2)) {

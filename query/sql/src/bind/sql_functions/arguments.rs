@@ -86,69 +86,72 @@ impl Scopes {
     }
 }
 
-impl Expressions<'_, '_> {
-    /// Binds the arguments of a call in the scope of the caller.
-    pub(super) fn given(&mut self, name: &str, function: &FunctionDefinition, written: &[&Ast]) -> Result<Vec<Given>, SqlError> {
-        let most = function.parameters.len();
-        let least = function.parameters.iter().take_while(|parameter| parameter.default.is_none()).count();
-        if !(least..=most).contains(&written.len()) {
-            let expected = if least == most { most.to_string() } else { format!("{least} to {most}") };
-            let message = format!("wrong number of arguments for function '{name}': expected {expected}, got {}", written.len());
-            return Err(SqlError::of_type(message));
-        }
-        let bind = |argument: &&Ast| {
-            let literal = self.lifter().literal_of(argument).filter(|_| function.zone.is_none());
-            let literal = literal.map(|(parameters, number, prefixes)| PassedLiteral { parameters, number, prefixes });
-            let before = literal.as_ref().map(PassedLiteral::uses);
-            let value = self.expr(argument)?;
-            Ok(Given { value, literal: literal.filter(|literal| Some(literal.uses()) == before.map(|uses| uses + 1)) })
-        };
-        written.iter().map(bind).collect()
+/// Binds the arguments of a call in the scope of the caller.
+pub(super) fn given(
+    binder: &mut Expressions<'_, '_>,
+    name: &str,
+    function: &FunctionDefinition,
+    written: &[&Ast],
+) -> Result<Vec<Given>, SqlError> {
+    let most = function.parameters.len();
+    let least = function.parameters.iter().take_while(|parameter| parameter.default.is_none()).count();
+    if !(least..=most).contains(&written.len()) {
+        let expected = if least == most { most.to_string() } else { format!("{least} to {most}") };
+        let message = format!("wrong number of arguments for function '{name}': expected {expected}, got {}", written.len());
+        return Err(SqlError::of_type(message));
     }
+    let bind = |argument: &&Ast| {
+        let literal = binder.lifter().literal_of(argument).filter(|_| function.zone.is_none());
+        let literal = literal.map(|(parameters, number, prefixes)| PassedLiteral { parameters, number, prefixes });
+        let before = literal.as_ref().map(PassedLiteral::uses);
+        let value = binder.expr(argument)?;
+        Ok(Given { value, literal: literal.filter(|literal| Some(literal.uses()) == before.map(|uses| uses + 1)) })
+    };
+    written.iter().map(bind).collect()
+}
 
-    /// Begins the scope of a body, with the arguments in the types of their parameters.
-    pub(super) fn open_arguments(
-        &mut self,
-        name: &str,
-        function: &FunctionDefinition,
-        given: Vec<Given>,
-        clause: Clause,
-    ) -> Result<(), SqlError> {
-        let (mut given, mut values) = (given.into_iter(), vec![]);
-        for parameter in &function.parameters {
-            let Given { value, literal } = given.next().map_or_else(|| self.default_argument(parameter), Ok)?;
-            let what = format!("argument {} of function {name}", parameter.name);
-            let value = converted(&mut self.plans(), value, &parameter.ty, &what)?;
-            let is_plain = constant(&value).is_some_and(|own| !own.ty.is_nested() && !own.ty.is_json());
-            let mut literal = literal.filter(|_| is_plain);
-            if let Some(literal) = &mut literal {
-                literal.set_uses(literal.uses().saturating_sub(1));
-                literal.prefixes.push(Prefix::Argument(parameter.ty.clone(), self.settings.dialect));
-            }
-            values.push((parameter.name.clone(), Given { value, literal }));
+/// Begins the scope of a body, with the arguments in the types of their parameters.
+pub(super) fn open_arguments(
+    binder: &mut Expressions<'_, '_>,
+    name: &str,
+    function: &FunctionDefinition,
+    given: Vec<Given>,
+    clause: Clause,
+) -> Result<(), SqlError> {
+    let (mut given, mut values) = (given.into_iter(), vec![]);
+    for parameter in &function.parameters {
+        let Given { value, literal } = given.next().map_or_else(|| default_argument(binder, parameter), Ok)?;
+        let what = format!("argument {} of function {name}", parameter.name);
+        let value = converted(&mut binder.plans(), value, &parameter.ty, &what)?;
+        let is_plain = constant(&value).is_some_and(|own| !own.ty.is_nested() && !own.ty.is_json());
+        let mut literal = literal.filter(|_| is_plain);
+        if let Some(literal) = &mut literal {
+            literal.set_uses(literal.uses().saturating_sub(1));
+            literal.prefixes.push(Prefix::Argument(parameter.ty.clone(), binder.settings.dialect));
         }
-        let mut scope = Scope::new(vec![], clause);
-        scope.arguments = Arguments { values, level: self.namespace.views };
-        self.scopes.push(scope);
-        Ok(())
+        values.push((parameter.name.clone(), Given { value, literal }));
     }
+    let mut scope = Scope::new(vec![], clause);
+    scope.arguments = Arguments { values, level: binder.namespace.views };
+    binder.scopes.push(scope);
+    Ok(())
+}
 
-    /// The DEFAULT of a parameter.
-    pub(super) fn default_argument(&mut self, parameter: &FunctionParameter) -> Result<Given, SqlError> {
-        let mut tokens = template::view_tokens(parameter.default.as_deref().unwrap_or("NULL"), self.settings.dialect)?;
-        // Positions would be taken for those of the body.
-        tokens.iter_mut().for_each(|token| token.span = sqlparser::tokenizer::Span::empty());
-        let written = template::expr_of_tokens(&tokens)?;
-        let outside = self.namespace.functions.refused_in.replace("the DEFAULT of a parameter");
-        self.scopes.push(Scope::new(vec![], Clause::Rows("a DEFAULT")));
-        let value = self.expr(&written);
-        self.scopes.pop();
-        self.namespace.functions.refused_in = outside;
-        let value = value?;
-        if constant(&value).is_none() {
-            let message = format!("the DEFAULT of parameter '{}' must be a constant", parameter.name);
-            return Err(SqlError::new(message).because(Cause::NotSupported));
-        }
-        Ok(Given::new(value))
+/// The DEFAULT of a parameter.
+pub(super) fn default_argument(binder: &mut Expressions<'_, '_>, parameter: &FunctionParameter) -> Result<Given, SqlError> {
+    let mut tokens = template::view_tokens(parameter.default.as_deref().unwrap_or("NULL"), binder.settings.dialect)?;
+    // Positions would be taken for those of the body.
+    tokens.iter_mut().for_each(|token| token.span = sqlparser::tokenizer::Span::empty());
+    let written = template::expr_of_tokens(&tokens)?;
+    let outside = binder.namespace.functions.refused_in.replace("the DEFAULT of a parameter");
+    binder.scopes.push(Scope::new(vec![], Clause::Rows("a DEFAULT")));
+    let value = binder.expr(&written);
+    binder.scopes.pop();
+    binder.namespace.functions.refused_in = outside;
+    let value = value?;
+    if constant(&value).is_none() {
+        let message = format!("the DEFAULT of parameter '{}' must be a constant", parameter.name);
+        return Err(SqlError::new(message).because(Cause::NotSupported));
     }
+    Ok(Given::new(value))
 }

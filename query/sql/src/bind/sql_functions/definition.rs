@@ -12,7 +12,7 @@ use crate::bind::{Binder, NoTables, column, null, template, zones};
 use crate::search_path::SearchPath;
 use crate::statement::function::{FunctionDefinition, function_name, shown_function};
 use crate::token::on_deep_stack;
-use crate::{Catalog, Dialect, SqlError, file_tables, rewrite};
+use crate::{Catalog, Dialect, SqlError};
 
 /// No built-in function needs more arguments.
 const MAX_REQUIRED_ARGUMENTS: usize = 7;
@@ -36,17 +36,15 @@ struct Checked {
 
 /// Whether a name is that of a built-in function, in either dialect. Many are rules of the binder and in no table, so it is asked.
 pub(super) fn is_built_in(name: &str) -> bool {
-    let is_word = name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
     let binds = |dialect: Dialect, arguments: usize| {
-        let tokens = rewrite::tokenize_as(&format!("{name}({})", vec!["NULL"; arguments].join(", ")), dialect);
-        let Ok(call) = tokens.and_then(|tokens| template::expr_of_tokens(&tokens)) else { return false };
+        let Some(call) = template::call_with_nulls(name, arguments, dialect) else { return false };
         let mut binder = Binder::new(&NoTables, dialect);
         binder.scopes.push(Scope::new(vec![], Clause::Items));
         !binder.queries().expressions().expr(&call).is_err_and(|error| error.cause == Cause::NoFunction)
     };
     let in_dialect = |dialect| (0..=MAX_REQUIRED_ARGUMENTS).any(|arguments| binds(dialect, arguments));
     // A new binder sets the zone of the thread.
-    is_word && zones::within(None, || [Dialect::Stoa, Dialect::mysql("")].into_iter().any(in_dialect))
+    zones::within(None, || [Dialect::Stoa, Dialect::mysql("")].into_iter().any(in_dialect))
 }
 
 /// Binds the function that is to be stored under a key. Its strings get `collation`, unless they declare one.
@@ -63,7 +61,7 @@ pub fn check_function(
     if is_built_in(&name) {
         return Err(SqlError::new(format!("'{name}' is a built-in function: choose another name")).because(Cause::NotSupported));
     }
-    if !file_tables::of_view(rewrite::tokenize_as(&function.body, function.dialect)?)?.1.is_empty() {
+    if template::reads_files(&function.body, function.dialect)? {
         return Err(SqlError::unsupported("a file in a function"));
     }
     // What is checked is what a call will read.
@@ -107,13 +105,13 @@ fn checked(key: &str, function: &FunctionDefinition, catalog: &dyn Catalog, with
         binder.namespace.functions.missing = function.signature_dialect.is_mysql().then(Vec::new);
         let (mut queries, mut given) = (binder.queries(), vec![]);
         for parameter in &function.parameters {
-            queries.expressions().default_argument(parameter)?;
+            super::arguments::default_argument(&mut queries.expressions(), parameter)?;
             let field = queries.columns.field(&parameter.name, parameter.ty.ty, true);
             given.push(Given::new(if with_constants { sample(field.ty) } else { column(&field) }));
         }
         let columns = match &function.returns {
-            Some(returns) => queries.scalar_body(&name, (function, returns), given, &tokens).map(|_| vec![])?,
-            None => queries.table_body(&name, function, given, &tokens)?.columns,
+            Some(returns) => super::scalar_body(&mut queries, &name, (function, returns), given, &tokens).map(|_| vec![])?,
+            None => super::table_body(&mut queries, &name, function, given, &tokens)?.columns,
         };
         let columns = columns.into_iter().map(|field| (field.name, field.ty)).collect();
         Ok(Checked {

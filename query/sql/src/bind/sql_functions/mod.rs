@@ -103,189 +103,191 @@ impl Namespace<'_> {
     }
 }
 
-impl Expressions<'_, '_> {
-    /// A call of a name that no built-in function has.
-    pub(super) fn other_call(&mut self, name: &str, call: &Call) -> Result<Expr, SqlError> {
-        if let Some(found) = self.namespace.find_function(&call.name, self.settings)? {
-            return self.stored_call(call, &found);
-        }
-        let error = no_function(name, self.namespace.functions.refused_in);
-        let may_follow = self.namespace.functions.missing.is_some() && !definition::is_built_in(name);
-        let Some(key) = self.namespace.function_key(&call.name).filter(|_| may_follow) else { return Err(error) };
-        self.namespace.check_execute(&key)?;
-        self.calls().arguments(name, call)?;
-        self.namespace.functions.missing.get_or_insert_default().push(error.message);
-        Ok(null(DataType::Null))
+/// A call of a name that no built-in function has.
+pub(super) fn other_call(binder: &mut Expressions<'_, '_>, name: &str, call: &Call) -> Result<Expr, SqlError> {
+    if let Some(found) = binder.namespace.find_function(&call.name, binder.settings)? {
+        return stored_call(binder, call, &found);
     }
-
-    /// A call of a stored function.
-    pub(super) fn stored_call(&mut self, call: &Call, found: &Found) -> Result<Expr, SqlError> {
-        let subqueries = |binder: &Expressions<'_, '_>| {
-            binder.subplans.plans.len() + binder.scopes.last().map_or(0, |scope| scope.waiting.len())
-        };
-        let (written, before, mut is_shared) = (Ast::Function(call.clone()), subqueries(self), true);
-        // GROUP BY must find the subqueries of a call that the SELECT list has too.
-        let value = self.bound_once(&written, |binder| {
-            let value = binder.inline(call, found)?;
-            is_shared = subqueries(binder) > before && !is_volatile(&value);
-            Ok(value)
-        })?;
-        let Some(scope) = self.scopes.stack.last_mut().filter(|_| !is_shared) else { return Ok(value) };
-        scope.listed.pop_if(|(own, _)| *own == written);
-        let place = call.name.span().start;
-        if !is_volatile(&value) {
-            return Ok(value);
-        }
-        // Calls at one place are copies that a macro made of its argument.
-        let same =
-            scope.volatile_calls.iter().find(|(at, own)| place.line > 0 && *at == place && volatile::are_alike(own, &value));
-        if let Some((_, known)) = same {
-            return Ok(known.clone());
-        }
-        scope.volatile_calls.push((place, value.clone()));
-        Ok(value)
-    }
+    let error = no_function(name, binder.namespace.functions.refused_in);
+    let may_follow = binder.namespace.functions.missing.is_some() && !definition::is_built_in(name);
+    let Some(key) = binder.namespace.function_key(&call.name).filter(|_| may_follow) else { return Err(error) };
+    binder.namespace.check_execute(&key)?;
+    binder.calls().arguments(name, call)?;
+    binder.namespace.functions.missing.get_or_insert_default().push(error.message);
+    Ok(null(DataType::Null))
 }
 
-impl Queries<'_, '_> {
-    /// Replaces the call of a scalar function with its body.
-    pub(super) fn inline_scalar(&mut self, call: &Call, found: &Found) -> Result<Expr, SqlError> {
-        let (function, name) = (self.callable(&call.name, found)?, shown_function(&found.0));
-        let Some(returns) = &function.returns else {
-            return Err(SqlError::of_type(format!("'{name}' is a table function: call it in FROM")));
-        };
-        refuse_clauses(&name, call)?;
-        if call.over.is_some() {
-            return Err(SqlError::new(format!("'{name}' is not a window function: OVER is not allowed")));
-        }
-        let mut given = self.expressions().given(&name, &function, &plain_arguments(&name, call)?)?;
-        // The body reads a column in place of a volatile argument.
-        let mut once = vec![];
-        for Given { value, .. } in given.iter_mut().filter(|given| is_volatile(&given.value)) {
-            let field = self.plans().field_of("argument", value);
-            once.push((std::mem::replace(value, column(&field)), field));
-        }
-        let (mut value, waiting) =
-            self.in_body(&found.0, &function, |binder, tokens| binder.scalar_body(&name, (&function, returns), given, tokens))?;
-        for subquery in waiting {
-            let mut read = free_columns(&subquery.plan);
-            read.extend(subquery.on.iter().flat_map(|(outer, _)| outer.columns()));
-            if once.iter().any(|(_, field)| read.contains(&field.id)) || self.scopes.computes_after_subqueries(&read) {
-                return Err(unreadable_argument(&name));
-            }
-            self.scopes.wait(subquery.kind, subquery.plan, subquery.on)?;
-        }
-        for (argument, field) in once {
-            value = values::with_value(&mut self.functions(), &field, argument, value)?;
-        }
+/// A call of a stored function.
+pub(super) fn stored_call(binder: &mut Expressions<'_, '_>, call: &Call, found: &Found) -> Result<Expr, SqlError> {
+    let subqueries =
+        |binder: &Expressions<'_, '_>| binder.subplans.plans.len() + binder.scopes.last().map_or(0, |scope| scope.waiting.len());
+    let (written, before, mut is_shared) = (Ast::Function(call.clone()), subqueries(binder), true);
+    // GROUP BY must find the subqueries of a call that the SELECT list has too.
+    let value = binder.bound_once(&written, |binder| {
+        let value = binder.inline(call, found)?;
+        is_shared = subqueries(binder) > before && !is_volatile(&value);
         Ok(value)
+    })?;
+    let Some(scope) = binder.scopes.stack.last_mut().filter(|_| !is_shared) else { return Ok(value) };
+    scope.listed.pop_if(|(own, _)| *own == written);
+    let place = call.name.span().start;
+    if !is_volatile(&value) {
+        return Ok(value);
     }
+    // Calls at one place are copies that a macro made of its argument.
+    let same = scope.volatile_calls.iter().find(|(at, own)| place.line > 0 && *at == place && volatile::are_alike(own, &value));
+    if let Some((_, known)) = same {
+        return Ok(known.clone());
+    }
+    scope.volatile_calls.push((place, value.clone()));
+    Ok(value)
+}
 
-    /// The rows of an item of FROM, if it calls a stored function. Its arguments may read the columns to its `left`.
-    pub(super) fn inline_table(&mut self, factor: &TableFactor, left: &[Visible]) -> Result<Option<Source>, SqlError> {
-        let Some((written, args, alias)) = call_in_from(factor) else { return Ok(None) };
-        let Some(found) = self.namespace.find_function(written, self.settings)? else { return Ok(None) };
-        clauses::of_table(factor)?;
-        let (function, name) = (self.callable(written, &found)?, shown_function(&found.0));
-        if function.returns.is_some() {
-            return Err(SqlError::of_type(format!("'{name}' is not a table function: call it in an expression")));
-        }
-        if let TableFactor::Table { with_ordinality: true, .. } | TableFactor::Function { with_ordinality: true, .. } = factor {
-            return Err(SqlError::unsupported(format!("WITH ORDINALITY after function '{name}'")));
-        }
-        let args = args.iter().map(|arg| match arg {
-            FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Ok(expr),
-            other => Err(SqlError::new(format!("{name}() has no argument {other}"))),
-        });
-        let args = args.collect::<Result<Vec<_>, _>>()?;
-        self.scopes.push(Scope::new(left.to_vec(), Clause::Rows("the arguments of a function in FROM")));
-        let given = self.expressions().given(&name, &function, &args);
-        let (mut waiting, given) = (self.scopes.pop().map(|scope| scope.waiting).unwrap_or_default(), given?);
-        if given.iter().any(|given| is_volatile(&given.value)) {
+/// Replaces the call of a scalar function with its body.
+pub(super) fn inline_scalar(binder: &mut Queries<'_, '_>, call: &Call, found: &Found) -> Result<Expr, SqlError> {
+    let (function, name) = (callable(binder, &call.name, found)?, shown_function(&found.0));
+    let Some(returns) = &function.returns else {
+        return Err(SqlError::of_type(format!("'{name}' is a table function: call it in FROM")));
+    };
+    refuse_clauses(&name, call)?;
+    if call.over.is_some() {
+        return Err(SqlError::new(format!("'{name}' is not a window function: OVER is not allowed")));
+    }
+    let mut given = arguments::given(&mut binder.expressions(), &name, &function, &plain_arguments(&name, call)?)?;
+    // The body reads a column in place of a volatile argument.
+    let mut once = vec![];
+    for Given { value, .. } in given.iter_mut().filter(|given| is_volatile(&given.value)) {
+        let field = binder.plans().field_of("argument", value);
+        once.push((std::mem::replace(value, column(&field)), field));
+    }
+    let (mut value, waiting) =
+        in_body(binder, &found.0, &function, |binder, tokens| scalar_body(binder, &name, (&function, returns), given, tokens))?;
+    for subquery in waiting {
+        let mut read = free_columns(&subquery.plan);
+        read.extend(subquery.on.iter().flat_map(|(outer, _)| outer.columns()));
+        if once.iter().any(|(_, field)| read.contains(&field.id)) || binder.scopes.computes_after_subqueries(&read) {
             return Err(unreadable_argument(&name));
         }
-        let first_column = self.columns.count();
-        let mut relation =
-            self.in_body(&found.0, &function, |binder, tokens| binder.table_body(&name, &function, given, tokens))?;
-        if !waiting.is_empty() {
-            waiting.push(Waiting { kind: JoinKind::Inner, plan: relation.plan, on: vec![], of_rows: false });
-            relation.plan = self.plans().with_waiting(single_row(), waiting);
-        }
-        let table = alias.map_or_else(|| function_name(&found.0).unwrap_or_default().to_owned(), |alias| folded(&alias.name));
-        if let Some(alias) = alias {
-            relation = renamed(relation, alias, self.settings.dialect)?;
-        }
-        self.note_item(first_column, &table);
-        relation.columns.iter().for_each(|field| self.columns.lineages.forget(field.id));
-        self.columns.lineages.note_item(&table, &relation.columns);
-        Ok(Some(Source { columns: visible(&relation, Some(&table)), plan: relation.plan }))
+        binder.scopes.wait(subquery.kind, subquery.plan, subquery.on)?;
     }
+    for (argument, field) in once {
+        value = values::with_value(&mut binder.functions(), &field, argument, value)?;
+    }
+    Ok(value)
+}
 
-    /// The definition of a function, if it may be called here.
-    fn callable(&mut self, written: &ObjectName, Found(key, text): &Found) -> Result<FunctionDefinition, SqlError> {
-        if let Some((qualifier, name)) = parts(written) {
-            self.note_table(name, qualifier)?;
-        }
-        self.namespace.check_execute(key)?;
-        FunctionDefinition::decode(text).map_err(|error| within(key, error))
+/// The rows of an item of FROM, if it calls a stored function. Its arguments may read the columns to its `left`.
+pub(super) fn inline_table(
+    binder: &mut Queries<'_, '_>,
+    factor: &TableFactor,
+    left: &[Visible],
+) -> Result<Option<Source>, SqlError> {
+    let Some((written, args, alias)) = call_in_from(factor) else { return Ok(None) };
+    let Some(found) = binder.namespace.find_function(written, binder.settings)? else { return Ok(None) };
+    clauses::of_table(factor)?;
+    let (function, name) = (callable(binder, written, &found)?, shown_function(&found.0));
+    if function.returns.is_some() {
+        return Err(SqlError::of_type(format!("'{name}' is not a table function: call it in an expression")));
     }
+    if let TableFactor::Table { with_ordinality: true, .. } | TableFactor::Function { with_ordinality: true, .. } = factor {
+        return Err(SqlError::unsupported(format!("WITH ORDINALITY after function '{name}'")));
+    }
+    let args = args.iter().map(|arg| match arg {
+        FunctionArg::Unnamed(FunctionArgExpr::Expr(expr)) => Ok(expr),
+        other => Err(SqlError::new(format!("{name}() has no argument {other}"))),
+    });
+    let args = args.collect::<Result<Vec<_>, _>>()?;
+    binder.scopes.push(Scope::new(left.to_vec(), Clause::Rows("the arguments of a function in FROM")));
+    let given = arguments::given(&mut binder.expressions(), &name, &function, &args);
+    let (mut waiting, given) = (binder.scopes.pop().map(|scope| scope.waiting).unwrap_or_default(), given?);
+    if given.iter().any(|given| is_volatile(&given.value)) {
+        return Err(unreadable_argument(&name));
+    }
+    let first_column = binder.columns.count();
+    let mut relation =
+        in_body(binder, &found.0, &function, |binder, tokens| table_body(binder, &name, &function, given, tokens))?;
+    if !waiting.is_empty() {
+        waiting.push(Waiting { kind: JoinKind::Inner, plan: relation.plan, on: vec![], of_rows: false });
+        relation.plan = binder.plans().with_waiting(single_row(), waiting);
+    }
+    let table = alias.map_or_else(|| function_name(&found.0).unwrap_or_default().to_owned(), |alias| folded(&alias.name));
+    if let Some(alias) = alias {
+        relation = renamed(relation, alias, binder.settings.dialect)?;
+    }
+    binder.note_item(first_column, &table);
+    relation.columns.iter().for_each(|field| binder.columns.lineages.forget(field.id));
+    binder.columns.lineages.note_item(&table, &relation.columns);
+    Ok(Some(Source { columns: visible(&relation, Some(&table)), plan: relation.plan }))
+}
 
-    /// Binds the body of a function, which sees nothing of the statement that calls it.
-    fn in_body<T>(
-        &mut self,
-        key: &str,
-        function: &FunctionDefinition,
-        bind: impl FnOnce(&mut Self, &[TokenWithSpan]) -> Result<T, SqlError>,
-    ) -> Result<T, SqlError> {
-        let calls = &mut self.namespace.functions;
-        calls.expansions = if calls.open.is_empty() { 1 } else { calls.expansions + 1 };
-        if calls.expansions > MAX_EXPANSIONS {
-            return Err(SqlError::new(format!("a call expands to more than {MAX_EXPANSIONS} calls of SQL functions")));
-        }
-        if self.namespace.views >= MAX_VIEW_DEPTH {
-            return Err(SqlError::new(format!("functions and views are nested more than {MAX_VIEW_DEPTH} levels deep")));
-        }
-        // Inside a definer's function or view, the definer is the invoker.
-        let as_invoker = function.as_invoker && self.namespace.search_path != SearchPath::StoredView;
-        let search_path = if as_invoker { SearchPath::InvokerView } else { SearchPath::StoredView };
-        let tokens = template::view_tokens(&function.body, function.dialect)?;
-        self.namespace.functions.open.push(absolute(key, self.settings));
-        let bound = self.apart(key, function.stored_body(), &tokens, search_path, |binder| {
-            zones::within(function.zone, || bind(binder, &tokens))
-        });
-        self.namespace.functions.open.pop();
-        bound.map_err(|error| within(key, error))
+/// The definition of a function, if it may be called here.
+fn callable(
+    binder: &mut Queries<'_, '_>,
+    written: &ObjectName,
+    Found(key, text): &Found,
+) -> Result<FunctionDefinition, SqlError> {
+    if let Some((qualifier, name)) = parts(written) {
+        binder.note_table(name, qualifier)?;
     }
+    binder.namespace.check_execute(key)?;
+    FunctionDefinition::decode(text).map_err(|error| within(key, error))
+}
 
-    /// The value of a call, and the subqueries that it needs joined with the rows of the caller.
-    fn scalar_body(
-        &mut self,
-        name: &str,
-        (function, returns): (&FunctionDefinition, &ValueType),
-        given: Vec<Given>,
-        tokens: &[TokenWithSpan],
-    ) -> Result<(Expr, Vec<Waiting>), SqlError> {
-        self.expressions().open_arguments(name, function, given, Clause::Rows("a function"))?;
-        // As in MySQL's strict mode, a division by zero or an invalid number is an error, whatever statement makes the call.
-        let changes = std::mem::replace(&mut self.settings.changes, function.dialect.is_mysql());
-        let value = template::expr_of_tokens(tokens).and_then(|body| self.expressions().value(&body));
-        self.settings.changes = changes;
-        let waiting = self.scopes.pop().map(|scope| scope.waiting).unwrap_or_default();
-        Ok((converted(&mut self.plans(), value?, returns, &format!("the result of function {name}"))?, waiting))
+/// Binds the body of a function, which sees nothing of the statement that calls it.
+fn in_body<'b, 'a, T>(
+    binder: &mut Queries<'b, 'a>,
+    key: &str,
+    function: &FunctionDefinition,
+    bind: impl FnOnce(&mut Queries<'b, 'a>, &[TokenWithSpan]) -> Result<T, SqlError>,
+) -> Result<T, SqlError> {
+    let calls = &mut binder.namespace.functions;
+    calls.expansions = if calls.open.is_empty() { 1 } else { calls.expansions + 1 };
+    if calls.expansions > MAX_EXPANSIONS {
+        return Err(SqlError::new(format!("a call expands to more than {MAX_EXPANSIONS} calls of SQL functions")));
     }
+    if binder.namespace.views >= MAX_VIEW_DEPTH {
+        return Err(SqlError::new(format!("functions and views are nested more than {MAX_VIEW_DEPTH} levels deep")));
+    }
+    // Inside a definer's function or view, the definer is the invoker.
+    let as_invoker = function.as_invoker && binder.namespace.search_path != SearchPath::StoredView;
+    let search_path = if as_invoker { SearchPath::InvokerView } else { SearchPath::StoredView };
+    let tokens = template::view_tokens(&function.body, function.dialect)?;
+    binder.namespace.functions.open.push(absolute(key, binder.settings));
+    let bound = binder.apart(key, function.stored_body(), &tokens, search_path, |binder| {
+        zones::within(function.zone, || bind(binder, &tokens))
+    });
+    binder.namespace.functions.open.pop();
+    bound.map_err(|error| within(key, error))
+}
 
-    fn table_body(
-        &mut self,
-        name: &str,
-        function: &FunctionDefinition,
-        given: Vec<Given>,
-        tokens: &[TokenWithSpan],
-    ) -> Result<Relation, SqlError> {
-        self.expressions().open_arguments(name, function, given, Clause::Rows("FROM"))?;
-        let relation = template::view_query(tokens).and_then(|query| self.query(&query));
-        self.scopes.pop();
-        relation
-    }
+/// The value of a call, and the subqueries that it needs joined with the rows of the caller.
+fn scalar_body(
+    binder: &mut Queries<'_, '_>,
+    name: &str,
+    (function, returns): (&FunctionDefinition, &ValueType),
+    given: Vec<Given>,
+    tokens: &[TokenWithSpan],
+) -> Result<(Expr, Vec<Waiting>), SqlError> {
+    arguments::open_arguments(&mut binder.expressions(), name, function, given, Clause::Rows("a function"))?;
+    // As in MySQL's strict mode, a division by zero or an invalid number is an error, whatever statement makes the call.
+    let changes = std::mem::replace(&mut binder.settings.changes, function.dialect.is_mysql());
+    let value = template::expr_of_tokens(tokens).and_then(|body| binder.expressions().value(&body));
+    binder.settings.changes = changes;
+    let waiting = binder.scopes.pop().map(|scope| scope.waiting).unwrap_or_default();
+    Ok((converted(&mut binder.plans(), value?, returns, &format!("the result of function {name}"))?, waiting))
+}
+
+fn table_body(
+    binder: &mut Queries<'_, '_>,
+    name: &str,
+    function: &FunctionDefinition,
+    given: Vec<Given>,
+    tokens: &[TokenWithSpan],
+) -> Result<Relation, SqlError> {
+    arguments::open_arguments(&mut binder.expressions(), name, function, given, Clause::Rows("FROM"))?;
+    let relation = template::view_query(tokens).and_then(|query| binder.query(&query));
+    binder.scopes.pop();
+    relation
 }
 
 impl Scopes {
