@@ -241,3 +241,11 @@ fn points_between_thousands_are_not_read_as_decimal_points() {
     place.file("in/a", "id;qty;price\n1;2;1.200\n2;2;950\n");
     fails(&place.run(&format!("{}; {START}", create(COLUMNS, ""))), "thousands separators");
 }
+
+#[test]
+fn copy_refuses_a_first_json_object_that_it_cannot_sample() {
+    let place = Place::new();
+    place.file("a.json", &format!("{{\"s\": \"{}\"}}\n", "x".repeat(1 << 21)));
+    let output = place.run("CREATE TABLE t (s TEXT); COPY t FROM 'a.json'");
+    assert!(String::from_utf8(output.stderr).unwrap().contains("no complete record was found in the first MiB"));
+}

@@ -234,7 +234,7 @@ impl Catalog {
                 self.rename_table(database, from, *before, definition)?;
             }
             Command::CreateView { database, name, sql, or_replace } => {
-                self.database_mut(database)?.add_view(name, sql, *or_replace)?
+                self.database_mut(database)?.add_view(name, sql, *or_replace)?;
             }
             Command::DropView { database, name } => {
                 let removed = self.database_mut(database)?.views.remove(&name.to_lowercase());

@@ -65,7 +65,7 @@ impl Reader<'_> {
                         self.skip_markers(fetch);
                         self.skip_to(message.offset(), None);
                     }
-                    Err(failure) => return Err(self.error(failure)),
+                    Err(failure) => return Err(self.error(&failure)),
                 },
                 None => self.skip_markers(fetch),
             }
@@ -80,7 +80,7 @@ impl Reader<'_> {
     fn push(&mut self, message: &Message<'_>, value: Option<&[u8]>) -> Result<()> {
         let offset = message.offset();
         if (self.progress.next_offset..self.range.offsets.end).contains(&offset) {
-            self.progress.bytes += self.chunk.push(message, value).map_err(|failure| self.error(failure))? as u64;
+            self.progress.bytes += self.chunk.push(message, value).map_err(|failure| self.error(&failure))? as u64;
             self.progress.tombstones += u64::from(value.is_none());
         }
         self.skip_to(offset.saturating_add(1), message.epoch());
@@ -101,7 +101,7 @@ impl Reader<'_> {
         }
     }
 
-    fn error(&self, failure: Failure) -> Error {
+    fn error(&self, failure: &Failure) -> Error {
         if failure.is_truncation() {
             // The retry finds out whether committed batches are affected.
             return self.consumer.unavailable(&format!("partition {} was truncated while it was read", self.range.partition));

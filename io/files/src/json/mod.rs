@@ -58,6 +58,9 @@ impl File {
                 keys.add(&found);
             }
         }
+        if keys.names.is_empty() && !text.whole {
+            return Err(Error::content(path, "no complete record was found in the first MiB"));
+        }
         if keys.names.len() > MAX_COLUMNS {
             return Err(Error::content(path, format!("the objects have more than {MAX_COLUMNS} distinct keys")));
         }

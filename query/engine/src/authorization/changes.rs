@@ -170,10 +170,10 @@ impl<'a> Changes<'a> {
                 }
             }
             AccountStatement::DropUsers(names, if_exists) => {
-                names.iter().try_for_each(|name| changes.drop("user", name, *if_exists))?
+                names.iter().try_for_each(|name| changes.drop("user", name, *if_exists))?;
             }
             AccountStatement::DropRoles(names, if_exists) => {
-                names.iter().try_for_each(|name| changes.drop("role", name, *if_exists))?
+                names.iter().try_for_each(|name| changes.drop("role", name, *if_exists))?;
             }
             AccountStatement::Grant(privileges, grantees, with_grant_option) => {
                 let (permits, scope) = (permits(auth, privileges, *with_grant_option)?, scope(auth, privileges));

@@ -112,7 +112,7 @@ impl Catalog for WithFiles<'_> {
         let readable = Authorizer { store: self.view.store }.readable_columns(table);
         match &readable {
             Some(columns) => {
-                self.queries.note(|notes| notes.requirements.extend([Requirement::Columns(table.to_owned(), columns.clone())]))
+                self.queries.note(|notes| notes.requirements.extend([Requirement::Columns(table.to_owned(), columns.clone())]));
             }
             None => self.require_read(table),
         }

@@ -85,9 +85,11 @@ impl<'a> Settings<'a> {
     }
 
     /// Restores the result of [`Settings::enter_policies`].
-    pub(super) fn leave_policies(&mut self, outside: Settings<'a>) {
+    pub(super) fn leave_policies(&mut self, mut outside: Settings<'a>) {
         // The policies that apply are not among the reads.
-        *self = Settings { reads: std::mem::take(&mut self.reads), varies: outside.varies || !outside.in_policy, ..outside };
+        outside.reads = std::mem::take(&mut self.reads);
+        outside.varies |= !outside.in_policy;
+        *self = outside;
     }
 
     /// Whether values depend on more than the rows and the reads; within row policies, whether theirs do.

@@ -323,6 +323,7 @@ fn unreadable_argument(name: &str) -> SqlError {
 }
 
 /// An error of a body, whose positions are not those of the statement.
-fn within(key: &str, error: SqlError) -> SqlError {
-    SqlError { message: format!("in function '{}': {}", shown_function(key), error.message), location: None, ..error }
+fn within(key: &str, mut error: SqlError) -> SqlError {
+    (error.message, error.location) = (format!("in function '{}': {}", shown_function(key), error.message), None);
+    error
 }
