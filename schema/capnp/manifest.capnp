@@ -70,7 +70,6 @@ struct Table {
   declarations @19 :Declarations; # `required` has the bit of value 64 if a unique key has a prefix
   pipeline @20 :Pipeline;    # the pipeline whose offsets the rows are; `required` then has the bit of value 128
   oneNan @21 :Bool;          # writers give all NaNs in unique keys the same bits
-  rowPolicies @22 :List(RowPolicy); # `required` has the bit of value 16384 if there are any
 }
 
 # A condition on the rows that some users may read and write.
@@ -181,6 +180,7 @@ struct Declarations {
   foreignKeys @3 :List(ForeignKey);
   options @4 :List(NamedText); # values in SQL
   materializedViews @5 :List(MaterializedView); # Table.required has the bit of value 256 if there are any
+  rowPolicies @6 :List(RowPolicy); # Table.required has the bit of value 16384 if there are any
 }
 
 # Partial aggregates that are kept for each segment of a table. The view's SQL is in a View of the same name.

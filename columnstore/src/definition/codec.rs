@@ -101,7 +101,6 @@ pub(crate) fn write_definition(def: &TableDef, mut to: table::Builder<'_>) {
     let json_keys = if def.layout.json_by_value { REQUIRES_JSON_KEYS } else { 0 };
     let kind = KIND_BITS.iter().find(|(kind, _)| *kind == def.kind()).map_or(0, |(_, bit)| *bit);
     to.set_required(native | widening | kind | json_keys | if def.needs_version_5() { REQUIRES_VERSION_5 } else { 0 });
-    write_row_policies(def.row_policies(), to.reborrow());
     to.set_reference(def.reference);
     to.set_one_nan(def.layout.nans_by_value);
     to.set_next_column(def.layout.next);
@@ -169,15 +168,6 @@ pub(crate) fn write_definition(def: &TableDef, mut to: table::Builder<'_>) {
 const KIND_BITS: [(TableKind, u64); 2] =
     [(TableKind::GlobalKey, REQUIRES_KEY_TABLE), (TableKind::IngestKeys, REQUIRES_INGEST_KEYS)];
 
-fn write_row_policies(policies: &[RowPolicy], mut to: table::Builder<'_>) {
-    if !policies.is_empty() {
-        let required = to.reborrow().get_required();
-        to.set_required(required | REQUIRES_ROW_POLICIES);
-        let mut list = to.init_row_policies(policies.len() as u32);
-        (0..).zip(policies).for_each(|(i, policy)| policy.write(list.reborrow().get(i)));
-    }
-}
-
 fn write_key(name: &str, ordinals: &[u32], mut to: unique_key::Builder<'_>) {
     to.set_name(name);
     let mut columns = to.init_columns(ordinals.len() as u32);
@@ -189,12 +179,17 @@ const REQUIRES_INDEXES: u64 = 2;
 
 fn write_indexes(def: &TableDef, mut to: table::Builder<'_>) {
     to.set_revision(def.layout.revision.kept().unwrap_or(0));
-    let views = def.materialized_views();
-    if *def.declarations() != Declarations::default() || !views.is_empty() {
+    let (views, policies) = (def.materialized_views(), def.row_policies());
+    if *def.declarations() != Declarations::default() || !views.is_empty() || !policies.is_empty() {
         let required = to.reborrow().get_required() | if views.is_empty() { 0 } else { REQUIRES_VIEWS };
+        let required = required | if policies.is_empty() { 0 } else { REQUIRES_ROW_POLICIES };
         to.set_required(required | if def.has_unique_prefix() { REQUIRES_PREFIXES } else { 0 });
         let mut declared = to.reborrow().init_declarations();
         declarations::codec::write(def.declarations(), declared.reborrow());
+        if !policies.is_empty() {
+            let mut list = declared.reborrow().init_row_policies(policies.len() as u32);
+            (0..).zip(policies).for_each(|(i, policy)| policy.write(list.reborrow().get(i)));
+        }
         if !views.is_empty() {
             let mut list = declared.init_materialized_views(views.len() as u32);
             (0..).zip(views).for_each(|(i, view)| view.write(list.reborrow().get(i)));
@@ -319,7 +314,8 @@ pub(crate) fn read_definition(from: table::Reader<'_>, partitions: u32) -> capnp
     }
     let marked = KIND_BITS.iter().find(|(_, bit)| from.get_required() & bit != 0).map(|(kind, _)| *kind);
     layout.kind = marked.or_else(|| columns.first_mut().map(take_kind)).unwrap_or_default();
-    layout.row_policies = from.get_row_policies()?.iter().map(RowPolicy::read).collect::<capnp::Result<_>>()?;
+    layout.row_policies =
+        from.get_declarations()?.get_row_policies()?.iter().map(RowPolicy::read).collect::<capnp::Result<_>>()?;
     let def = TableDef {
         name: from.get_name()?.to_string()?,
         columns,
