@@ -61,7 +61,7 @@ pub struct RecordPosition {
     /// The state of the decoder.
     pub state: State,
     /// A CSV header gave the fields another order, so records without it cannot be loaded by position.
-    #[serde(default)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub needs_header: bool,
 }
 
