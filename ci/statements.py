@@ -174,11 +174,14 @@ def matrix(server: Server, files: Path, is_cluster: bool) -> Iterator[str]:
 def directory(stoa: str, folder: Path) -> Iterator[Server]:
     """`stoa serve` on free ports."""
     data, ports = f"--data={folder}/data", [f"--{port}=127.0.0.1:0" for port in ("mysql-listen", "http", "flight")]
-    with subprocess.Popen([stoa, "serve", data, f"--files={folder}", *ports], stdout=subprocess.PIPE, text=True) as process:
+    # A Flight SQL client without a password sends no user name either, and is root.
+    password = "secret"
+    with subprocess.Popen([stoa, "serve", data, f"--files={folder}", f"--password={password}", *ports], stdout=subprocess.PIPE, text=True) as process:
         assert process.stdout is not None
         try:
             banner = "".join(process.stdout.readline() for _ in range(4))
-            yield Server([stoa, "sql", data], *re.findall(r"\S*127\.0\.0\.1:\S+", banner))
+            mysql, console, flight_address = re.findall(r"\S*127\.0\.0\.1:\S+", banner)
+            yield Server([stoa, "sql", data], mysql, console, flight_address, password)
         finally:
             process.terminate()
             process.wait(60)
