@@ -18,7 +18,8 @@ COLUMNS = "SELECT table_name, column_name FROM information_schema.COLUMNS WHERE 
 
 
 def snapshot(con: stoa.Connection) -> list[list[Any]]:
-    queries = ("SELECT * FROM t", "SELECT * FROM s", "SELECT * FROM fed", "SHOW DATABASES", "SHOW PIPELINES", "SHOW FUNCTIONS", COLUMNS)
+    listings = [f"SHOW {kind}" for kind in ("DATABASES", "PIPELINES", "FUNCTIONS", "ROW POLICIES")]
+    queries = ("SELECT * FROM t", "SELECT * FROM s", "SELECT * FROM fed", *listings, COLUMNS)
     return [sorted(con.execute(sql).fetchall()) for sql in queries]
 
 
