@@ -15,7 +15,7 @@ import statistics
 import subprocess
 
 from files import fresh
-from wire import FILL, ROWS, free_port, pin, served
+from wire import FILL, ROWS, build_client, free_port, pin, served
 
 
 def main() -> None:
@@ -26,8 +26,7 @@ def main() -> None:
     args = parser.parse_args()
     work = fresh(args.work.resolve() / "history")
     work.mkdir(parents=True)
-    flags = subprocess.check_output(["mariadb_config", "--cflags", "--libs"], text=True).split()
-    subprocess.run(["cc", "-O2", "-pthread", pathlib.Path(__file__).with_name("wire.c"), "-o", work / "client", *flags], check=True)
+    build_client(work)
     cores = sorted(os.sched_getaffinity(0))
     with contextlib.ExitStack() as stack:
         servers = []

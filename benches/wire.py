@@ -105,6 +105,12 @@ def by_mysqlclient(port: int, rows: int) -> float:
         return seconds
 
 
+def build_client(work: pathlib.Path) -> None:
+    """Compiles wire.c to `work / "client"`."""
+    flags = subprocess.check_output(["mariadb_config", "--cflags", "--libs"], text=True).split()
+    subprocess.run(["cc", "-O2", "-pthread", pathlib.Path(__file__).with_suffix(".c"), "-o", work / "client", *flags], check=True)
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=(__doc__ or "").splitlines()[0])
     parser.add_argument("--work", type=pathlib.Path, required=True)
@@ -113,8 +119,7 @@ def main() -> None:
     args = parser.parse_args()
     work = fresh(args.work.resolve() / "wire")
     work.mkdir(parents=True)
-    flags = subprocess.check_output(["mariadb_config", "--cflags", "--libs"], text=True).split()
-    subprocess.run(["cc", "-O2", "-pthread", pathlib.Path(__file__).with_suffix(".c"), "-o", work / "client", *flags], check=True)
+    build_client(work)
 
     def client(port: int, rows: int, clients: int) -> float:
         return float(subprocess.check_output([work / "client", str(port), str(rows), str(clients)]))
