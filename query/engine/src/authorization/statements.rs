@@ -1,15 +1,12 @@
-//! Runs statements about accounts on any store, and moves accounts between stores.
+//! Runs statements about accounts on any store.
 
 use std::sync::Arc;
 
-use stoa_catalog::internal::{AccountChange, AccountExport};
-use stoa_catalog::{Privilege, Scope};
 use stoa_columnstore::Definer;
 use stoa_error::Cause;
 use stoa_exec::CancelToken;
 use stoa_sql::internal::AccountStatement;
 
-use super::account::Account;
 use super::changes::Changes;
 use super::context::AuthContext;
 use super::listing;
@@ -49,28 +46,6 @@ pub fn run_account_statement(
             Ok(Outcome::Done(messages.join("; ")))
         }
     }
-}
-
-/// All users, roles, grants and resource pools, with password hashes.
-///
-/// # Errors
-/// If the session is no administrator.
-#[cfg(feature = "backup")]
-pub(crate) fn export_accounts(store: &dyn Store) -> Result<AccountExport> {
-    let auth = auth_of(store)?;
-    auth.check(Privilege::Cluster, &Scope::Everywhere)?;
-    Ok(AccountExport { accounts: (*auth.accounts).clone(), pools: (*store.resource_pools()).as_ref().clone() })
-}
-
-/// Adds exported accounts and pools, which replace those of the same names. Grants on objects that do not exist are left out, so the
-/// data comes first. On a cluster it must run on the leader.
-///
-/// # Errors
-/// If the session is no administrator, a user and a role have one name, or no administrator could log in afterwards.
-#[cfg(feature = "backup")]
-pub(crate) fn import_accounts(store: &dyn Store, export: AccountExport) -> Result<()> {
-    auth_of(store)?.check(Privilege::Cluster, &Scope::Everywhere)?;
-    store.deployment().change_accounts(vec![AccountChange::Import(Box::new(export))])
 }
 
 /// The same database with the privileges of a pipeline's definer.

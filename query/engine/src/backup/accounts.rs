@@ -4,15 +4,38 @@
 //! manifest, can still check and drop the backup.
 
 use stoa_backup::Place;
+use stoa_catalog::internal::{AccountChange, AccountExport};
+use stoa_catalog::{Privilege, Scope};
 use stoa_columnstore::internal::BackupManifest;
 use stoa_plan::names::LocalName;
 
 use super::Origin;
-use crate::authorization::statements::{export_accounts, import_accounts};
+use crate::authorization::account::Account as _;
+use crate::authorization::statements::auth_of;
 use crate::{Error, Result, Store};
 
 /// The name of the file.
 pub(crate) const ACCOUNTS: &str = "accounts";
+
+/// All users, roles, grants and resource pools, with password hashes.
+///
+/// # Errors
+/// If the session is no administrator.
+fn export_accounts(store: &dyn Store) -> Result<AccountExport> {
+    let auth = auth_of(store)?;
+    auth.check(Privilege::Cluster, &Scope::Everywhere)?;
+    Ok(AccountExport { accounts: (*auth.accounts).clone(), pools: (*store.resource_pools()).as_ref().clone() })
+}
+
+/// Adds exported accounts and pools, which replace those of the same names. Grants on objects that do not exist are left out, so the
+/// data comes first. On a cluster it must run on the leader.
+///
+/// # Errors
+/// If the session is no administrator, a user and a role have one name, or no administrator could log in afterwards.
+fn import_accounts(store: &dyn Store, export: AccountExport) -> Result<()> {
+    auth_of(store)?.check(Privilege::Cluster, &Scope::Everywhere)?;
+    store.deployment().change_accounts(vec![AccountChange::Import(Box::new(export))])
+}
 
 /// The accounts of a store, for [`save_accounts`].
 ///
