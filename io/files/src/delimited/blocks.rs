@@ -11,6 +11,7 @@ use super::records::Records;
 use super::rows::{Layout, Parsed};
 use crate::blocks::{Block, Blocks, Carry};
 use crate::json::Objects;
+use crate::json::framing::UNCLOSED_ARRAY;
 use crate::{BadRow, Error, Place, Sink, evidence};
 
 /// Bytes of a block.
@@ -57,7 +58,8 @@ pub(crate) fn read<S: Sink>(
 ) -> std::result::Result<(), S::Error> {
     let Cutter { input, begun, quote, newline, continues } = cutter;
     let blocks = Blocks::new(begun, input, BLOCK, move |text: &[u8]| Some((end_of_records(text, quote, newline), ())));
-    let (layout, mut reader) = (Arc::new(layout), Taken { path, line, rows: 0, carried: blocks.carry(MAX_RECORD) });
+    let (layout, mut reader) =
+        (Arc::new(layout), Taken { path, line, rows: 0, carried: blocks.carry(MAX_RECORD), last_bracket: None });
     let decoder = |_| {
         let (layout, mut records) = (layout.clone(), Records::default());
         move |block: &Block<()>| layout.parse(&block.text, block.is_last && !continues, &mut records)
@@ -72,6 +74,9 @@ pub(crate) fn read<S: Sink>(
         };
         let (over, last) = (block.is_last && !continues, block.is_last);
         reader.take(block, over, parsed, &layout, sink)?;
+        if over && reader.last_bracket == Some(b'[') && !layout.tolerant {
+            return Err(Error::content(path, format!("line {}: {UNCLOSED_ARRAY}", reader.line)).into());
+        }
         if last {
             return if over || reader.carried.is_empty() { Ok(()) } else { Err(Error::file(path)(no_boundary()).into()) };
         }
@@ -86,6 +91,7 @@ struct Taken<'a> {
     line: u64,
     rows: u64,
     carried: Carry,
+    last_bracket: Option<u8>,
 }
 
 impl Taken<'_> {
@@ -145,6 +151,7 @@ impl Taken<'_> {
             return Err(Error::content(self.path, bad.message(&layout.table.name)).because(bad.cause).into());
         }
         self.line += parsed.line.max(1) - 1;
+        self.last_bracket = parsed.last_bracket.or(self.last_bracket);
         Ok(())
     }
 

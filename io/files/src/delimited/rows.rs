@@ -99,6 +99,8 @@ pub(crate) struct Parsed {
     pub line: u64,
     /// Parsing stopped at `rest` to bound memory; complete records may follow.
     pub paused: bool,
+    /// In JSON, the last bracket outside the records.
+    pub last_bracket: Option<u8>,
 }
 
 /// Some converted rows of a batch.
@@ -180,6 +182,9 @@ impl Layout {
             }
             if !more {
                 (parsed.rest, parsed.line) = (parser.at(), parser.line());
+                if let Parser::Json(objects, _) = parser {
+                    parsed.last_bracket = objects.last_bracket();
+                }
                 return parsed;
             }
         }

@@ -12,6 +12,8 @@ use crate::delimited::line_breaks;
 
 /// Lines at the end of a block among which a record boundary is sought.
 const BOUNDARY_LINES: usize = 1024;
+/// The error of a text that was cut off between two elements.
+pub(crate) const UNCLOSED_ARRAY: &str = "invalid JSON: the array of records is not closed";
 
 /// A record, or the bytes of a malformed one with the reason.
 pub type Frame<'a> = Result<&'a str, (&'a [u8], String)>;
@@ -47,6 +49,8 @@ pub struct Cursor {
     pub line: u64,
     /// What encloses it.
     pub scope: Scope,
+    /// With [`Arrays::All`], the last bracket outside the records that it has passed.
+    pub last_bracket: Option<u8>,
 }
 
 /// A text that starts between two records.
@@ -85,7 +89,7 @@ impl<'a> Framing<'a> {
         let (rest, line) = (&self.text[start..], cursor.line);
         if rest.is_empty() {
             let is_cut = self.is_last && std::mem::take(&mut cursor.scope).in_array;
-            return is_cut.then(|| (line, Err((rest, "invalid JSON: the array of records is not closed".into()))));
+            return is_cut.then(|| (line, Err((rest, UNCLOSED_ARRAY.into()))));
         }
         if (cursor.at == 0 || self.text[cursor.at - 1] == b'\n')
             && let Some(record) = self.whole_line(rest).filter(|line| is_valid(line))
@@ -133,7 +137,8 @@ impl<'a> Framing<'a> {
             let (at, in_array) = (cursor.at + indent(&self.text[cursor.at..]), &mut cursor.scope.in_array);
             match (self.text.get(at), self.arrays) {
                 (Some(b'\n'), _) => cursor.line += 1,
-                (Some(b','), _) | (Some(b'[' | b']' | b'\x0c'), Arrays::All) => {}
+                (Some(b','), _) | (Some(b'\x0c'), Arrays::All) => {}
+                (Some(bracket @ (b'[' | b']')), Arrays::All) => cursor.last_bracket = Some(*bracket),
                 (Some(b']'), _) if *in_array => *in_array = false,
                 (Some(b'['), Arrays::OfObjects | Arrays::OfObjectsOrEmpty) if !*in_array => {
                     match (self.text[at + 1..].trim_ascii_start().first(), self.arrays) {

@@ -126,6 +126,11 @@ impl<'a> Objects<'a> {
         self.cursor.line
     }
 
+    /// The last bracket outside the objects so far.
+    pub fn last_bracket(&self) -> Option<u8> {
+        self.cursor.last_bracket
+    }
+
     /// What was split since a place.
     pub fn text_from(&self, from: usize) -> &'a [u8] {
         &self.framing.text[from..self.cursor.at]

@@ -235,7 +235,8 @@ fn state_of(scope: Scope) -> (State, Document) {
 impl TextFormat for Json {
     fn split(&self, fields: &Fields, text: &[u8], is_last: bool, position: &mut Cursor, chunk: &mut Chunk) {
         let scope = Scope { in_array: position.state == State::InArray, document: position.document };
-        let (framing, cursor) = (self.framing(text, is_last), &mut JsonCursor { at: position.at, line: position.line, scope });
+        let (framing, cursor) =
+            (self.framing(text, is_last), &mut JsonCursor { at: position.at, line: position.line, scope, last_bracket: None });
         let mut found = vec![None; fields.targets.len()];
         // Records of varying layout double the pause between attempts.
         let (mut utf8, mut scanned, mut pause) = (None, 0usize, 1usize);

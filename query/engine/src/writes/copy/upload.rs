@@ -110,19 +110,15 @@ struct HashedBytes {
     input: Box<dyn Read + Send>,
     /// Only with an idempotency key.
     hasher: Option<blake3::Hasher>,
-    /// The first and the last visible ASCII character so far.
-    ends: [Option<u8>; 2],
 }
 
 impl Read for SharedBytes {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let HashedBytes { input, hasher, ends } = &mut *self.0.lock();
+        let HashedBytes { input, hasher } = &mut *self.0.lock();
         let read = input.read(buffer)?;
         if let Some(hasher) = hasher {
             hasher.update(&buffer[..read]);
         }
-        let visible = || buffer[..read].iter().copied().filter(u8::is_ascii_graphic);
-        *ends = [ends[0].or_else(|| visible().next()), visible().next_back().or(ends[1])];
         Ok(read)
     }
 }
@@ -135,7 +131,7 @@ impl<'a> Body<'a> {
         let length = input.by_ref().take(SMALL_BYTES).read_to_end(&mut head).map_err(unreadable(name))?;
         let hasher = upload.idempotency_key.as_ref().map(|_| hasher_of(upload));
         let input = Box::new(Cursor::new(head).chain(input));
-        let bytes = SharedBytes(Arc::new(Mutex::new(HashedBytes { input, hasher, ends: [None; 2] })));
+        let bytes = SharedBytes(Arc::new(Mutex::new(HashedBytes { input, hasher })));
         let (is_small, space) = ((length as u64) < SMALL_BYTES, writes.store().temporary_space());
         Ok(Body { upload, name, bytes, is_small, is_parsed: Cell::new(false), space })
     }
@@ -160,12 +156,7 @@ impl<'a> Body<'a> {
         read(Source::of_stream(Box::new(self.bytes.clone()), path, options, Some(target))?)?;
         // An Arrow file has a footer after its stream.
         if self.drain()? > 0 && options.format != Some(Format::Arrow) {
-            return Err(Error::Invalid(format!("{}: no complete record was found in the first MiB", self.name)));
-        }
-        // The reader tolerates an array that is cut off between two objects.
-        let [first, last] = self.bytes.0.lock().ends;
-        if matches!(options.format, Some(Format::Json | Format::JsonLines)) && first == Some(b'[') && last != Some(b']') {
-            return Err(Error::Invalid(format!("{}: invalid JSON: the array is not closed", self.name)));
+            return Err(Error::Invalid(format!("{}: unexpected data after the last record", self.name)));
         }
         Ok(())
     }
