@@ -249,3 +249,28 @@ fn copy_refuses_a_first_json_object_that_it_cannot_sample() {
     let output = place.run("CREATE TABLE t (s TEXT); COPY t FROM 'a.json'");
     assert!(String::from_utf8(output.stderr).unwrap().contains("no complete record was found in the first MiB"));
 }
+
+#[test]
+fn a_later_header_in_another_order_rejects_its_file() {
+    let place = Place::new();
+    place.file("in/repeated", "id,price,qty\n1,100,2\nid,price,qty\n2,100,2\n");
+    place.file("in/reordered", "id,price,qty\n3,100,2\nid,qty,price\n4,2,100\n");
+    place.file("in/narrower", "5,2,100\n6,2,100\nprice,id\n100,7\n");
+    let rows = place.csv(&format!("{}; {START}; SELECT * FROM t ORDER BY id", create(COLUMNS, "SKIP ALL ERRORS")));
+    assert_eq!(rows, "id,qty,price\n1,2,100\n2,2,100\n");
+    assert_eq!(place.csv(ERRORS).matches("line 3 is another header").count(), 2);
+}
+
+#[test]
+fn copy_refuses_a_json_array_that_was_cut_between_objects() {
+    let place = Place::new();
+    place.csv("CREATE TABLE t (id INT, l JSON)");
+    for rows in [1, 200_000] {
+        let open = format!("[{}", vec![r#"{"id": 1, "l": [1]}"#; rows].join(",\n"));
+        place.file("a.json", &open);
+        fails(&place.run("COPY t FROM 'a.json'"), "the array of records is not closed");
+        place.file("a.json", &format!("{open}]\n{{\"id\": 2, \"l\": []}}\n"));
+        assert_eq!(place.csv("SELECT count(*) AS n FROM 'a.json'"), format!("n\n{}\n", rows + 1));
+    }
+    assert_eq!(place.csv("SELECT count(*) AS n FROM t"), "n\n0\n");
+}

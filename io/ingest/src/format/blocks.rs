@@ -119,6 +119,13 @@ impl<'a, F: TextFormat> TextFile<'a, F> {
             }
             has_more = chunk.is_full(memory);
             let RecordPosition { text, lines, .. } = delivered.next;
+            if let Some((line, _)) = chunk.bad_records(&converted.1).find(|bad| self.format.reorders(self.fields, bad.1)) {
+                let line = lines + 1 + line;
+                return Err(unreadable(
+                    name,
+                    &format!("line {line} is another header that reorders the columns: split the file there"),
+                ));
+            }
             chunk.deliver(
                 self.fields,
                 converted,

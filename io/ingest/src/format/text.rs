@@ -48,6 +48,11 @@ pub(super) trait TextFormat: Sync {
     /// The encoding of a field's binary values, unless they are hexadecimal.
     fn raw_bytes(&self, target: &Target) -> Option<&'static Encoding>;
 
+    /// Whether a rejected record is a header that puts the fields of the following records in other cells.
+    fn reorders(&self, _fields: &Fields, _record: &[u8]) -> bool {
+        false
+    }
+
     /// Whether a cell is NULL for this target, although other targets would take it as a value.
     fn is_null(&self, _target: &Target, _text: &[u8]) -> bool {
         false
@@ -112,6 +117,13 @@ impl Chunk {
     pub fn reject(&mut self, position: u64, column: Option<String>, reason: String, bytes: &[u8]) {
         self.before.get_or_insert(self.records.rows());
         self.malformed.push(Malformed { position, column, reason, bytes: excerpt(bytes) });
+    }
+
+    /// The line and the text of each malformed record, and of each row with a value that does not fit.
+    pub fn bad_records<'a>(&'a self, misfits: &'a [Misfit]) -> impl Iterator<Item = (u64, &'a [u8])> {
+        let rows = misfits.iter().filter(|misfit| !misfit.reason.is_empty()).map(|misfit| misfit.row);
+        let malformed = self.malformed.iter().map(|record| (record.position, &record.bytes[..]));
+        malformed.chain(rows.map(|row| (self.records.line(row), self.records.text(row))))
     }
 
     pub fn clear(&mut self) {

@@ -1,5 +1,5 @@
 //! The header of a CSV file, by COPY's rules for titles and names. A header that does not fit rejects the file: skipping it as a bad
-//! record would load the other records by position, into the wrong columns. Only the lines up to the first record decide.
+//! record would load the other records by position, into the wrong columns. So does a later header with another order.
 
 use arrow::array::new_null_array;
 use arrow::datatypes::DataType as Arrow;
@@ -168,6 +168,16 @@ impl Csv {
              IGNORE {number} LINES, or IGNORE 0 LINES if the line is a record",
             reason.as_deref().unwrap_or(other)
         )
+    }
+
+    /// Whether a line names the fields in other cells than those of this file, as after two exports were concatenated.
+    pub(super) fn is_other_header(&self, fields: &Fields, text: &[u8]) -> bool {
+        let Some(line) = self.leading_lines(Head { text, is_final: true }).next() else { return false };
+        let mut expected = vec![String::new(); self.width.fields];
+        for (cell, target) in self.cells.iter().zip(&fields.targets).filter_map(|(cell, target)| Some(((*cell)?, target))) {
+            expected[cell] = simplified(target.name());
+        }
+        Resemblance::of(&line.names(), &expected, self.width.fields).is_reordered
     }
 
     /// Warns of a header in a file that is loaded by position.
