@@ -208,8 +208,8 @@ fn accounts_are_a_checked_part_of_a_backup() {
 
     let location = location.to_str().unwrap();
     let place = stoa_backup::Place::open(location, false, &|| false).unwrap();
-    let (name, document) = (place.backups().unwrap().remove(0).name, Vec::from_iter(0..=u8::MAX));
-    save_accounts(&place, &name, &document).unwrap();
+    let (name, document) = (place.backups().unwrap().remove(0).name, r#"{"name": "Zoë"}"#);
+    save_accounts(&place, &name, document.to_owned()).unwrap();
     assert_eq!(read_accounts(&place, stoa_engine::Origin { place: location, backup: None }, &name).unwrap(), document);
     assert!(server.csv("CHECK BACKUPS IN 'b'; DROP BACKUPS IN 'b' KEEP 1").contains("whole"));
 

@@ -53,7 +53,7 @@ pub(crate) fn backup(
     let lsns = frozen.leaves.iter().flat_map(|leaf| &leaf.partitions).map(|partition| partition.lsn);
     let backup = new_name(lsns.max().unwrap_or(0));
     place.begin(&backup, &frozen.definitions.database)?;
-    accounts.map_or(Ok(()), |document| save_accounts(&place, &backup, &document))?;
+    accounts.map_or(Ok(()), |document| save_accounts(&place, &backup, document))?;
     let target = BackupPlace { place: to.to_owned(), name: backup.clone() };
     let copies = in_parallel(&frozen.leaves, |leaf| {
         let mut sum = Copied::default();

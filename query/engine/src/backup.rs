@@ -38,7 +38,7 @@ pub fn backup(
     let source = database.backup_source()?;
     let name = new_name(source.lsn());
     place.begin(&name, "")?;
-    accounts.map_or(Ok(()), |document| accounts::save_accounts(&place, &name, &document))?;
+    accounts.map_or(Ok(()), |document| accounts::save_accounts(&place, &name, document))?;
     let copied = place.copy(&source, (&name, MANIFEST), full)?;
     Ok(summary(&name, copied))
 }

@@ -41,17 +41,17 @@ fn import_accounts(store: &dyn Store, export: AccountExport) -> Result<()> {
 ///
 /// # Errors
 /// If the session is no administrator.
-pub fn account_document(store: &dyn Store) -> Result<Vec<u8>> {
-    serde_json::to_vec(&export_accounts(store)?).map_err(|error| Error::Invalid(format!("cannot encode the accounts: {error}")))
+pub fn account_document(store: &dyn Store) -> Result<String> {
+    serde_json::to_string(&export_accounts(store)?)
+        .map_err(|error| Error::Invalid(format!("cannot encode the accounts: {error}")))
 }
 
 /// Adds the accounts to a backup that is not whole yet.
 ///
 /// # Errors
 /// If the file cannot be written.
-pub fn save_accounts(place: &Place<'_>, backup: &str, document: &[u8]) -> Result<()> {
-    let digits = document.iter().flat_map(|byte| [byte >> 4, byte & 15]).filter_map(|digit| char::from_digit(digit.into(), 16));
-    let manifest = BackupManifest::of_entry(&LocalName::Accounts.encode(), digits.collect())?;
+pub fn save_accounts(place: &Place<'_>, backup: &str, document: String) -> Result<()> {
+    let manifest = BackupManifest::of_entry(&LocalName::Accounts.encode(), document)?;
     Ok(place.write(backup, ACCOUNTS, &manifest)?)
 }
 
@@ -59,14 +59,11 @@ pub fn save_accounts(place: &Place<'_>, backup: &str, document: &[u8]) -> Result
 ///
 /// # Errors
 /// If it has none, or their file is damaged.
-pub fn read_accounts(place: &Place<'_>, from: Origin<'_>, backup: &str) -> Result<Vec<u8>> {
+pub fn read_accounts(place: &Place<'_>, from: Origin<'_>, backup: &str) -> Result<String> {
     if place.read(backup, ACCOUNTS)?.is_none() {
         return Err(from.failed(&format!("backups/{backup}/{ACCOUNTS} is missing: only a backup WITH USERS has accounts")));
     }
-    let bytes = |(_, digits): (String, String)| {
-        (0..digits.len()).step_by(2).map(|at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok()).collect()
-    };
-    let document = place.open_manifest((backup, ACCOUNTS))?.contents.views().pop().and_then(bytes);
+    let document = place.open_manifest((backup, ACCOUNTS))?.contents.views().pop().map(|(_, document)| document);
     document.ok_or_else(|| from.failed(&format!("backups/{backup}/{ACCOUNTS} is damaged: it has no accounts")))
 }
 
@@ -81,7 +78,7 @@ pub fn with_accounts(
 ) -> Result<String> {
     let Some(target) = target else { return restore() };
     let damaged = |error| from.failed(&format!("backups/{backup}/{ACCOUNTS} is damaged: {error}"));
-    let export = serde_json::from_slice(&read_accounts(place, from, backup)?).map_err(damaged)?;
+    let export = serde_json::from_str(&read_accounts(place, from, backup)?).map_err(damaged)?;
     // A store that cannot have accounts fails here, before anything has changed.
     export_accounts(target)?;
     let done = restore()?;
