@@ -31,10 +31,19 @@ pub(crate) fn limit_clients(settings: &GlobalSettings, configured: usize, ports:
     settings.register_parsed("max_connections", configured, move |clients| ports.iter().for_each(|port| port.set(clients)));
 }
 
-/// Has the slow log follow `long_query_time`. Its present threshold is the configured one.
-pub(crate) fn log_slow_statements(settings: &GlobalSettings, history: Arc<HistoryStore>) {
-    settings.register_seconds("long_query_time", history.options().slow_query, move |slow_query| {
-        history.set_options(HistoryOptions { slow_query, ..history.options() });
+/// Has the history and the slow log follow their settings. Call it before the stored history is opened, which applies its limits.
+pub(crate) fn configure_history(settings: &GlobalSettings, history: &Arc<HistoryStore>, configured: HistoryOptions) {
+    let store = history.clone();
+    settings.register_parsed("history_size", configured.size, move |size| {
+        store.set_options(HistoryOptions { size, ..store.options() })
+    });
+    let store = history.clone();
+    settings.register_seconds("history_retention", configured.retention, move |retention| {
+        store.set_options(HistoryOptions { retention, ..store.options() });
+    });
+    let store = history.clone();
+    settings.register_seconds("long_query_time", configured.slow_query, move |slow_query| {
+        store.set_options(HistoryOptions { slow_query, ..store.options() });
     });
 }
 

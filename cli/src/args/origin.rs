@@ -11,10 +11,12 @@ use super::further::FurtherArgs;
 use crate::{Error, Result, config};
 
 /// The IDs of the options that feed global settings, each with its setting.
-const OPTIONS: [(&str, &str); 17] = [
+const OPTIONS: [(&str, &str); 19] = [
     ("compatibility", "compatibility"),
     ("connections", "max_connections"),
     ("files", "files"),
+    ("history-retention", "history_retention"),
+    ("history-size", "history_size"),
     ("idle_transaction_timeout", "idle_in_transaction_session_timeout"),
     ("innodb_snapshot_isolation", "innodb_snapshot_isolation"),
     ("log_level", "log_level"),

@@ -10,7 +10,7 @@ use stoa_coordinator::{
     ClusterAdmin, Coordinator, LeafTimeouts, Membership, MySqlBackend, Observer, Processes, Supervisor, WatermarkFile,
 };
 use stoa_engine::RetryLimit;
-use stoa_engine::internal::{GlobalSettings, announced_version};
+use stoa_engine::internal::{GlobalSettings, HistoryOptions, announced_version};
 use stoa_exec::{Admission, AdmissionLimits, MemoryBudget, TemporarySpace};
 use stoa_leaf::{Leaf, Setup};
 use stoa_replication::internal::Periods;
@@ -234,18 +234,17 @@ pub(crate) fn coordinator_with_defaults(args: &CoordinatorArgs, further: &Furthe
     hangup.serve(&security, &further.origin, move |lists, origin| settings::reload(&reloaded, lists, origin))?;
     let (admission, admin, history) = (shared.admission.clone(), shared.admin.clone(), shared.history.store().clone());
     let machine = Machine::watch(&args.node.data)?;
-    history.set_options(further.monitoring.history);
+    let slow_query = Duration::from_secs_f64(args.node.slow_query);
+    settings::configure_history(&global, &history, HistoryOptions { slow_query, ..further.monitoring.history });
     let _history = shared.history.persist(&args.node.data, machine.has_room())?;
     let _transactions = Watch::start(&shared)?;
     let _watermarks = WatermarkFile::open(&shared, &args.node.data)?;
     let _supervisor = supervise(args, further, &security, &shared)?;
     let observer = Observer::start(&shared)?;
-    let slow = Duration::from_secs_f64(args.node.slow_query);
     if !args.node.limits().insecure {
         shared.history.sessions().require_remote_passwords();
     }
-    let service = Coordinator::new(shared, membership.clone(), processes.clone(), slow);
-    settings::log_slow_statements(&global, history.clone());
+    let service = Coordinator::new(shared, membership.clone(), processes.clone(), history.options().slow_query);
     let listener = serve_coordinator(&io, &args.node.listen, &security, args.node.limits(), Arc::new(service.clone()))?;
     let address = args.advertise.clone().unwrap_or_else(|| listener.address().to_string());
     membership.begin(&address)?;

@@ -77,8 +77,7 @@ pub(super) fn run_then(args: &ServeArgs, further: &FurtherArgs, ready: &dyn Fn(&
     let (reloaded, announced) = (global.clone(), global.clone());
     hangup.serve(&security, &further.origin, move |lists, origin| settings::reload(&reloaded, lists, origin))?;
     let (machine, history, monitoring) = (Machine::watch(engine.directory())?, engine.store().history(), &further.monitoring);
-    history.store().set_options(monitoring.history);
-    settings::log_slow_statements(global, history.store().clone());
+    settings::configure_history(global, history.store(), monitoring.history);
     let _history = history.persist(engine.directory(), machine.has_room())?;
     let database = engine.store().database();
     if let Some(reserve) = stoa_columnstore::internal::reserve_of(database) {

@@ -76,7 +76,13 @@ fn the_history_of_a_server_survives_a_kill_and_damage() {
     assert_eq!(rows(&sql(&data, ids)), "0");
     server.stop();
 
+    let server = serve(&data, &[]);
+    rows(&sql(&data, "SET PERSIST history_size = '1GiB', history_retention = '30d'"));
+    server.stop();
     let server = serve(&data, &["--history-size", "0"]);
+    check();
+    assert_eq!(rows(&sql(&data, "SELECT @@history_size, @@history_retention")), "1073741824,2592000");
+    rows(&sql(&data, "SET PERSIST history_size = DEFAULT"));
     assert_eq!([entry, totals].map(|query| rows(&sql(&data, query))), ["", ",,"]);
     server.stop();
     assert!(files(&data, "history").is_empty());

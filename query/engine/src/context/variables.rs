@@ -17,12 +17,12 @@ use stoa_plan::{Collation, DataType, Literal, Value, optimizer};
 use stoa_sql::{Dialect, IsolationLevel, Quoting, Zone};
 
 use self::Effect::{Fixed, Global, Ignored, WorksGlobally};
-use self::Form::{Bytes, Choice, Count, Level, Milliseconds, Number, Period, Seconds, Switch, Text};
+use self::Form::{Bytes, Choice, Count, Level, Milliseconds, Number, Period, Retention, Seconds, Switch, Text};
 use self::table::{SAME, VARIABLES};
 use self::timeouts::{Timeouts, parse_milliseconds};
 use crate::information_schema::COLLATION;
 use crate::settings::parse_bytes;
-use crate::{Error, Result, SessionDefaults};
+use crate::{Error, Result, SessionDefaults, parse_retention};
 
 /// The version that MySQL clients see: at 5.7 they ask by SHOW statements, at 8.0 by joins of system tables.
 pub const MYSQL_VERSION: &str = concat!("5.7.99-Stoa-", env!("CARGO_PKG_VERSION"));
@@ -64,6 +64,8 @@ enum Form {
     Bytes(usize),
     /// Seconds in the range that options accept.
     Period,
+    /// Seconds, or a period with a unit from `s` to `d`.
+    Retention,
     /// One of these words.
     Choice(&'static [&'static str]),
 }
@@ -168,6 +170,7 @@ pub(crate) fn normalized(name: &str, value: Option<&str>) -> Result<String> {
             let seconds = value.parse::<f64>().ok().filter(|seconds| (0.0..=1e6).contains(seconds));
             seconds.ok_or_else(|| expected("0 to 1000000 seconds"))?.abs().to_string()
         }
+        Retention => parse_retention(value).map_err(|_| expected("seconds, or a period such as '12h'"))?.as_secs().to_string(),
         Choice(words) => {
             let word = words.iter().find(|word| word.eq_ignore_ascii_case(value));
             (*word.ok_or_else(|| expected(&format!("one of {}", words.join(", "))))?).to_owned()
@@ -211,7 +214,7 @@ pub(crate) fn typed(name: &str, value: String) -> Result<Literal> {
         Seconds | Period if value.contains('.') => {
             Literal { ty: DataType::Float64, value: Value::Float(value.parse().unwrap_or_default()) }
         }
-        Number | Milliseconds | Seconds | Count(_) | Bytes(_) | Period => unsigned(value.parse().unwrap_or_default()),
+        Number | Milliseconds | Seconds | Count(_) | Bytes(_) | Period | Retention => unsigned(value.parse().unwrap_or_default()),
         Switch => integer((value == "ON").into()),
         Text | Level | Choice(_) => string(value),
     })

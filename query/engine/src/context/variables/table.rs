@@ -1,7 +1,7 @@
 //! The list of system variables and global settings.
 
 use super::Effect::{self, Fixed, Global, Ignored, Works, WorksGlobally};
-use super::Form::{self, Bytes, Choice, Count, Level, Milliseconds, Number, Period, Seconds, Switch, Text};
+use super::Form::{self, Bytes, Choice, Count, Level, Milliseconds, Number, Period, Retention, Seconds, Switch, Text};
 use super::MYSQL_VERSION;
 
 /// Name, default, form and effect; in the order of their names. Each node replaces the default of a `Global` one when it registers it.
@@ -57,6 +57,8 @@ pub(super) static VARIABLES: &[(&str, &str, Form, Effect)] = &[
     ("have_openssl", "YES", Text, Fixed),
     ("have_query_cache", "NO", Text, Fixed),
     ("have_ssl", "YES", Text, Fixed),
+    ("history_retention", "604800", Retention, Global),
+    ("history_size", "134217728", Bytes(0), Global),
     ("hostname", "", Text, Fixed),
     ("identity", "0", Number, Fixed),
     ("idle_in_transaction_session_timeout", "0", Milliseconds, Works),
