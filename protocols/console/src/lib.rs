@@ -22,7 +22,7 @@ use serde_json::json;
 use stoa_rpc::internal::WebExchange;
 use stoa_rpc::session::Cancelled;
 use stoa_rpc::{WebRequest, WebResponse, WebService};
-use stoa_server::Backend;
+use stoa_server::{Backend, ErrorCode};
 
 use logins::{Login, Logins};
 
@@ -53,7 +53,7 @@ pub struct Console {
     backend: Arc<dyn Backend>,
     logins: Arc<Logins>,
     audited: api::AuditedLogins,
-    /// Whether users need a password.
+    /// Whether users need a password, unless the backend knows better.
     guarded: bool,
     /// Where uploads wait that cannot be read as a stream.
     spool_folder: PathBuf,
@@ -99,11 +99,17 @@ impl Console {
         Console { spool_folder: folder.to_owned(), ..self }
     }
 
+    /// Whether users need a password now.
+    fn is_guarded(&self) -> bool {
+        self.backend.needs_password().unwrap_or(self.guarded)
+    }
+
     fn post(&self, request: &WebRequest, cancelled: &Cancelled) -> WebResponse {
         let asked: Asked = match serde_json::from_slice(&request.body) {
             Ok(asked) => asked,
             Err(error) => return refused(400, &format!("invalid JSON request: {error}")),
         };
+        let is_revoked = self.logins.end_if_revoked(&*self.backend, &cookie_name(request), &request.cookies);
         if request.path == "/api/heartbeat" {
             self.logins.heartbeat(&cookie_name(request), &request.cookies, &asked.tab);
             return json_response(200, &json!({}));
@@ -122,6 +128,9 @@ impl Console {
             }
             ("/api/run", Some(login)) => self.run(&login, &asked, cancelled),
             ("/api/cancel", Some(login)) => json_response(200, &json!({ "cancelled": login.cancel(&asked.id) })),
+            ("/api/run" | "/api/cancel", None) if is_revoked => {
+                refused(401, "the password of this user has changed: log in again")
+            }
             ("/api/run" | "/api/cancel", None) => refused(401, "the session has expired: log in again"),
             _ => refused(404, "not found"),
         }
@@ -133,7 +142,7 @@ impl Console {
         if let (Some(login), true) = (known, asked.user.is_empty()) {
             return json_response(200, &login.described(&*self.backend));
         }
-        if asked.user.is_empty() && self.guarded {
+        if asked.user.is_empty() && self.is_guarded() {
             return refused(401, "log in");
         }
         let from = request.from.unwrap_or(IpAddr::from([127, 0, 0, 1]));
@@ -149,6 +158,8 @@ impl Console {
     fn run(&self, login: &Arc<Login>, asked: &Asked, cancelled: &Cancelled) -> WebResponse {
         let session = match login.session(&*self.backend, &asked.tab) {
             Ok(session) => session,
+            // Logging in again would not help.
+            Err(error) if error.code == ErrorCode::TooManyConnections => return refused(503, &error.message),
             Err(error) => return refused(401, &error.message),
         };
         let _running = login.running(&asked.id, cancelled);
@@ -169,7 +180,7 @@ impl Console {
     /// Refuses a name that someone else may have given to this machine.
     fn check_host(&self, request: &WebRequest) -> Result<(), String> {
         let name = host_name(&request.host);
-        if self.guarded || name.eq_ignore_ascii_case("localhost") || name.parse::<IpAddr>().is_ok() {
+        if name.eq_ignore_ascii_case("localhost") || name.parse::<IpAddr>().is_ok() || self.is_guarded() {
             return Ok(());
         }
         Err(format!("host '{name}' is not allowed: a server without a password accepts only localhost and IP addresses"))

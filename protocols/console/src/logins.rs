@@ -116,6 +116,12 @@ impl Logins {
         }
     }
 
+    /// Ends the login of a browser, with the transactions of its tabs, if its user was dropped or has other passwords.
+    pub fn end_if_revoked(&self, backend: &dyn Backend, name: &str, cookies: &str) -> bool {
+        let login = token(name, cookies).and_then(|token| self.0.peek(token));
+        login.filter(|login| login.is_revoked(backend)).inspect(|login| self.end(login)).is_some()
+    }
+
     /// The login of a browser, if it has one that is not over.
     pub fn find(&self, name: &str, cookies: &str) -> Option<Arc<Login>> {
         self.0.find(token(name, cookies)?, Login::lasts)
@@ -190,6 +196,10 @@ impl Login {
         self.began.elapsed() < LONGEST
     }
 
+    fn is_revoked(&self, backend: &dyn Backend) -> bool {
+        backend.password_stamp(&self.client.user) != self.stamp || self.first.session().check_login().is_err()
+    }
+
     /// Ends the session of a tab, after its running statement.
     pub fn close(&self, tab: &str) {
         // Dropped after the lock is released.
@@ -205,12 +215,8 @@ impl Login {
     /// The session of a tab; without a name a new one.
     ///
     /// # Errors
-    /// If the password has changed since the login, or the user may not log in.
+    /// If the user may not log in.
     pub fn session(&self, backend: &dyn Backend, tab: &str) -> Result<Kept, MySqlError> {
-        if backend.password_stamp(&self.client.user) != self.stamp || self.first.session().check_login().is_err() {
-            let what = "the password of this user has changed: log in again";
-            return Err(MySqlError::new(stoa_server::ErrorCode::AccessDenied, what));
-        }
         let new = || backend.enter(&self.client).map(|session| Arc::new(Mutex::new(session)));
         if tab.is_empty() {
             return new();

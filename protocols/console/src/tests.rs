@@ -133,6 +133,57 @@ fn other_origins_do_nothing() {
 }
 
 #[test]
+fn the_host_check_and_the_login_follow_the_password_of_root() {
+    let mut browser = browser("");
+    let anonymous = |browser: &Browser, host: &str| {
+        let request = WebRequest { host: host.into(), cookies: String::new(), ..browser.request("/api/login", &json!({})) };
+        browser.answer(&request).0
+    };
+    // A server without users takes any name for root.
+    browser.post("/api/login", &json!({ "user": "anyone" }));
+    assert_eq!(browser.run("ALTER USER root IDENTIFIED BY 'secret'", "tab")["error"], Value::Null);
+    assert_eq!(browser.post("/api/run", &json!({ "sql": "SELECT 1", "tab": "tab" })).0, 401);
+    assert_eq!(["localhost", "db.example"].map(|host| anonymous(&browser, host)), [401, 401]);
+    browser.post("/api/login", &json!({ "user": "root", "password": "secret" }));
+    assert_eq!(browser.run("ALTER USER root IDENTIFIED BY ''", "")["error"], Value::Null);
+    assert_eq!(["localhost", "db.example"].map(|host| anonymous(&browser, host)), [200, 403]);
+}
+
+#[test]
+fn a_login_follows_its_account() {
+    let mut browser = browser("secret");
+    let [root, ada] = ["root", "ada"].map(|user| json!({ "user": user, "password": "secret" }));
+    browser.post("/api/login", &root);
+    browser.run("CREATE TABLE t (a INT)", "");
+    let of_root = browser.cookies.clone();
+    // The statuses in an open tab and in a new session, and the transactions that remain.
+    for (change, statuses, open) in [
+        ("ALTER USER ada WITH MAX_USER_CONNECTIONS 1", [200, 503], "1"),
+        ("ALTER USER ada ACCOUNT LOCK", [200, 401], "1"),
+        ("ALTER USER ada IDENTIFIED BY 'other'", [401, 401], "0"),
+        ("DROP USER ada", [401, 401], "0"),
+    ] {
+        let create = "DROP USER IF EXISTS ada; CREATE USER ada IDENTIFIED BY 'secret'; GRANT INSERT ON stoa.t TO ada";
+        assert_eq!(browser.run(create, "")["error"], Value::Null);
+        browser.post("/api/login", &ada);
+        assert_eq!(browser.run("BEGIN; INSERT INTO t VALUES (1)", "tab")["transaction"], true);
+        let of_ada = std::mem::replace(&mut browser.cookies, of_root.clone());
+        assert_eq!(browser.run(change, "")["error"], Value::Null);
+        let as_ada = |path: &str, tab: &str| {
+            let request = browser.request(path, &json!({ "sql": "SELECT 1", "tab": tab }));
+            browser.answer(&WebRequest { cookies: of_ada.clone(), ..request }).0
+        };
+        as_ada("/api/heartbeat", "tab");
+        assert_eq!(["tab", ""].map(|tab| as_ada("/api/run", tab)), statuses, "{change}");
+        assert_eq!(as_ada("/api/login", ""), statuses[0], "{change}");
+        let count =
+            browser.answer(&browser.request("/api/run", &json!({ "sql": "SELECT count(*) FROM information_schema.innodb_trx" })));
+        assert_eq!(count.1["results"][0]["rows"], json!([[open]]), "{change}");
+        as_ada("/api/logout", "");
+    }
+}
+
+#[test]
 fn a_profile_takes_one_query() {
     let mut browser = browser("");
     browser.post("/api/login", &json!({}));

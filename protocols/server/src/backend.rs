@@ -37,6 +37,12 @@ pub trait Backend: Send + Sync {
         None
     }
 
+    /// Whether `root` needs a password now; `None` if that is fixed at the start.
+    #[doc(hidden)]
+    fn needs_password(&self) -> Option<bool> {
+        None
+    }
+
     /// Changes whenever a password of the user does. A login that outlasts its connection ends then.
     #[doc(hidden)]
     fn password_stamp(&self, user: &str) -> String {

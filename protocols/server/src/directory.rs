@@ -86,8 +86,14 @@ impl Backend for Directory {
         self.passwords.old_digest(&self.accounts(), user)
     }
 
+    fn needs_password(&self) -> Option<bool> {
+        Some(self.is_guarded())
+    }
+
     fn password_stamp(&self, user: &str) -> String {
-        self.passwords.stamp(&self.accounts(), user)
+        let accounts = self.accounts();
+        // A name without an account was let in as root.
+        self.passwords.stamp(&accounts, if accounts.user(user).is_some() { user } else { ROOT })
     }
 
     fn enter(&self, client: &MySqlClient) -> std::result::Result<Box<dyn BackendSession>, MySqlError> {

@@ -24,13 +24,15 @@ pub struct Passwords {
     of_root: Option<String>,
     /// Of users that have logged in: the stored hash, and the digest of that password.
     digests: Mutex<BTreeMap<String, (String, [u8; 32])>>,
+    /// The last result of [`Passwords::guards_root`], with the stamp for which it holds. Each HTTP request asks, and hashing is slow.
+    root_guard: Mutex<Option<(String, bool)>>,
 }
 
 impl Passwords {
     /// Those of a cluster with this secret.
     #[must_use]
     pub fn of_cluster(security: Security) -> Passwords {
-        Passwords { security, of_root: None, digests: Mutex::default() }
+        Passwords { security, of_root: None, digests: Mutex::default(), root_guard: Mutex::default() }
     }
 
     /// Those of a server with this `--password`.
@@ -45,10 +47,14 @@ impl Passwords {
     /// Whether `root` needs a password other than the empty one.
     pub(crate) fn guards_root(&self, accounts: &Accounts) -> bool {
         if accounts.users.is_empty() {
-            !self.security.current_secret().is_empty()
-        } else {
-            matching_hash(accounts, "root", "", self.of_root()).is_none()
+            return !self.security.current_secret().is_empty();
         }
+        if accounts.user("root").is_none() {
+            return true;
+        }
+        let (stamp, mut known) = (self.stamp(accounts, "root"), self.root_guard.lock());
+        known.take_if(|(of, _)| *of != stamp);
+        known.get_or_insert_with(|| (stamp, matching_hash(accounts, "root", "", self.of_root()).is_none())).1
     }
 
     /// See [`crate::Backend::digest`].

@@ -78,7 +78,7 @@ pub(super) fn enter(
 /// The user and the password.
 pub(super) fn credentials(console: &Console, exchange: &WebExchange) -> Result<(String, String), Refusal> {
     let given = match exchange.header("authorization") {
-        None if !console.guarded => Some(("root".to_owned(), String::new())),
+        None if !console.is_guarded() => Some(("root".to_owned(), String::new())),
         header => header.and_then(decode),
     };
     given.ok_or_else(|| Refusal::new(401, ErrorCode::AccessDenied, "Access denied: use HTTP basic authentication"))
