@@ -102,6 +102,7 @@ pub const VARIABLES: [Variable; 37] = [
 
 /// Continues [`VARIABLES`], whose length is part of the Rust API.
 const MORE_VARIABLES: &[Variable] = &[
+    production("STOA_PAGER", Takes::Text, "PAGER, or less -FRSX", "Pager of the SQL shell; empty turns it off"),
     production(
         "STOA_MAPPED_FILES",
         Takes::Count,

@@ -17,6 +17,7 @@ pub mod environment;
 mod error;
 #[cfg(feature = "cluster")]
 mod hangup;
+mod help;
 mod huge_pages;
 #[cfg(feature = "cluster")]
 #[doc(hidden)]

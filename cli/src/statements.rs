@@ -1,15 +1,23 @@
 //! Statements of a text that comes bit by bit: those that are whole are run before the next bit is there, so that a pipe may stay open and
 //! a dump need not fit into memory.
+//!
+//! A statement ends with `;`, `\g` or `\G`. A request for help also ends with its line.
 
+mod scan;
+
+use std::collections::VecDeque;
 use std::io::{self, Read};
 use std::path::PathBuf;
 
 use stoa_error::internal::Position;
 use stoa_error::{Failure, FailureKind};
+use stoa_sql::Source;
 use stoa_sql::internal::awaits_function_end;
 
+use self::scan::Scan;
+pub(crate) use self::scan::ends_statement;
 use crate::copied_rows::CopiedRows;
-use crate::{Error, Result};
+use crate::{Error, Result, help};
 
 /// Bytes that are read at once.
 const BLOCK: usize = 1 << 20;
@@ -24,6 +32,11 @@ pub(crate) struct Statements {
     piped: Vec<u8>,
     buffer: Vec<u8>,
     scan: Scan,
+    /// Where the complete statements in the buffer end.
+    complete: usize,
+    /// Where the first word of the statement after them is.
+    start: usize,
+    ready: VecDeque<Result<Part>>,
     over: bool,
     /// Lines in front of the buffer, and characters on its first line.
     place: (u64, u64),
@@ -32,14 +45,35 @@ pub(crate) struct Statements {
 /// Some statements, with the place of their text in the whole one.
 pub(crate) struct Part {
     pub text: String,
+    pub kind: Kind,
     place: (u64, u64),
 }
 
+/// What a part asks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Kind {
+    /// Statements that end with `;` or `\g`.
+    Plain,
+    /// One statement that ends with `\G`.
+    Vertical,
+    /// One `help` command.
+    Help,
+}
+
 impl Statements {
+    fn new(input: Box<dyn Read>, name: PathBuf) -> Statements {
+        let (piped, buffer, scan, ready) = Default::default();
+        Statements { input, name, piped, buffer, scan, complete: 0, start: 0, ready, over: false, place: (0, 0) }
+    }
+
     /// Reads from a file, whose text is there.
     pub fn of_file(input: Box<dyn Read>, name: PathBuf) -> Statements {
-        let input = Box::new(CopiedRows::new(input));
-        Statements { input, name, piped: vec![], buffer: vec![], scan: Scan::default(), over: false, place: (0, 0) }
+        Statements::new(Box::new(CopiedRows::new(input)), name)
+    }
+
+    /// Reads an entry of the shell, which no rows of COPY can follow.
+    pub fn of_entry(text: &str) -> Statements {
+        Statements::new(Box::new(io::Cursor::new(text.to_owned())), "standard input".into())
     }
 
     /// Reads what others write, as they do.
@@ -49,18 +83,76 @@ impl Statements {
 
     /// The next statements that are whole, as many as there are; at the end what is left.
     pub fn next(&mut self) -> Result<Option<Part>> {
-        while !self.over {
-            let (before, mut end) = (self.buffer.len(), None);
+        while self.ready.is_empty() && !self.over {
+            let before = self.buffer.len();
             self.fill()?;
-            if !self.over {
-                end = self.scan.go_on(&self.buffer[before..]).map(|end| before + end);
+            let ends = self.find_parts(before);
+            self.take_parts(&ends);
+        }
+        self.ready.pop_front().transpose()
+    }
+
+    /// Scans the new text of the buffer, and returns where its parts end. Backslash terminators become semicolons.
+    fn find_parts(&mut self, from: usize) -> Vec<(usize, Kind)> {
+        let mut ends = vec![];
+        for at in from..self.buffer.len() {
+            if self.scan.is_between_statements() {
+                self.start = at;
             }
-            let is_in_function = |end: &usize| std::str::from_utf8(&self.buffer[..*end]).is_ok_and(awaits_function_end);
-            if let Some(end) = end.filter(|end| !is_in_function(end)) {
-                return self.part(end).map(Some);
+            let byte = self.buffer[at];
+            let is_end = self.scan.step(byte);
+            if is_end && byte != b';' {
+                self.buffer[at.saturating_sub(1)] = b';';
+                self.buffer[at] = b' ';
+            }
+            if (is_end || byte == b'\n') && self.ends_help(at + 1, &mut ends) {
+                continue;
+            }
+            if is_end && !std::str::from_utf8(&self.buffer[self.complete..=at]).is_ok_and(awaits_function_end) {
+                if byte == b'G' {
+                    ends.extend([(self.complete, Kind::Plain), (at + 1, Kind::Vertical)]);
+                }
+                self.complete = at + 1;
             }
         }
-        if self.buffer.trim_ascii().is_empty() { Ok(None) } else { self.part(self.buffer.len()).map(Some) }
+        if self.over && !self.ends_help(self.buffer.len(), &mut ends) {
+            self.complete = self.buffer.len();
+        }
+        ends.push((self.complete, Kind::Plain));
+        ends
+    }
+
+    /// Whether a `help` command ends here. If so, it becomes a part.
+    fn ends_help(&mut self, end: usize, ends: &mut Vec<(usize, Kind)>) -> bool {
+        let is_help = self.start >= self.complete && self.buffer.get(self.start..end).is_some_and(help::is_command);
+        if is_help {
+            ends.extend([(self.start, Kind::Plain), (end, Kind::Help)]);
+            (self.complete, self.scan) = (end, Scan::default());
+        }
+        is_help
+    }
+
+    /// Moves parts out of the buffer. The dialect comment of the first one applies to all.
+    fn take_parts(&mut self, ends: &[(usize, Kind)]) {
+        let (mut taken, mut dialect) = (0, None);
+        for &(end, kind) in ends {
+            let mut part = self.part(self.buffer[taken..end].to_vec(), kind);
+            taken = end;
+            match &mut part {
+                Ok(part) if part.text.trim_ascii().is_empty() => continue,
+                Ok(Part { text, .. }) if kind != Kind::Help => {
+                    let own = text.len() - Source::of(text).text().len();
+                    let first: &String = dialect.get_or_insert_with(|| text[..own].to_owned());
+                    if own == 0 && !first.is_empty() {
+                        text.insert_str(0, first);
+                    }
+                }
+                _ => {}
+            }
+            self.ready.push_back(part);
+        }
+        self.buffer.drain(..taken);
+        (self.complete, self.start) = (0, self.start.saturating_sub(taken));
     }
 
     fn fill(&mut self) -> Result<()> {
@@ -85,9 +177,8 @@ impl Statements {
         Ok(())
     }
 
-    fn part(&mut self, end: usize) -> Result<Part> {
-        let rest = self.buffer.split_off(end);
-        let text = String::from_utf8(std::mem::replace(&mut self.buffer, rest)).map_err(|_| {
+    fn part(&mut self, bytes: Vec<u8>, kind: Kind) -> Result<Part> {
+        let text = String::from_utf8(bytes).map_err(|_| {
             let what = io::Error::new(io::ErrorKind::InvalidData, "the text is not UTF-8");
             Error::File { path: self.name.clone(), source: what }
         })?;
@@ -96,7 +187,7 @@ impl Statements {
         let (last, lines) = (text.rsplit('\n').next().unwrap_or_default(), text.matches('\n').count() as u64);
         let before = if lines > 0 { 0 } else { place.1 };
         self.place = (place.0 + lines, before + last.chars().count() as u64);
-        Ok(Part { text, place })
+        Ok(Part { text, kind, place })
     }
 }
 
@@ -135,126 +226,6 @@ impl Part {
     }
 }
 
-/// What the scan of a text is in.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-enum Inside {
-    /// Words and signs.
-    #[default]
-    Statement,
-    /// Quotes of this kind. One that is written twice ends them and begins them again.
-    Quotes(u8),
-    /// `E'...'`, where a backslash makes text of a quote.
-    Escapes {
-        escaped: bool,
-    },
-    /// Behind the quote that ended them, unless it comes twice.
-    EscapesEnded,
-    Line,
-    Comment {
-        depth: u32,
-    },
-    /// `$name`, which a `$` makes the beginning of a text.
-    Dollar {
-        name: Vec<u8>,
-    },
-    /// `$name$...`: until the same comes again.
-    Dollars {
-        name: Vec<u8>,
-        last: Vec<u8>,
-    },
-}
-
-/// Finds the ends of statements: semicolons that are in no quotes and no comment.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Scan {
-    inside: Inside,
-    /// The last byte, 0 once it has had its part.
-    last: u8,
-    /// Letters of the word that the last byte is of.
-    word: usize,
-}
-
-impl Scan {
-    /// Goes on over more text. The end of the last statement that ends there, if one does.
-    pub fn go_on(&mut self, text: &[u8]) -> Option<usize> {
-        let mut end = None;
-        for (at, byte) in text.iter().enumerate() {
-            if self.step(*byte) {
-                end = Some(at + 1);
-            }
-        }
-        end
-    }
-
-    /// Whether a statement ends here.
-    fn step(&mut self, byte: u8) -> bool {
-        let last = std::mem::replace(&mut self.last, byte);
-        match &mut self.inside {
-            Inside::Statement => return self.statement(last, byte),
-            Inside::Quotes(quote) if byte == *quote => self.leave(),
-            Inside::Quotes(_) => {}
-            Inside::Escapes { escaped } if *escaped => *escaped = false,
-            Inside::Escapes { escaped } if byte == b'\\' => *escaped = true,
-            Inside::Escapes { .. } if byte == b'\'' => self.inside = Inside::EscapesEnded,
-            Inside::Escapes { .. } => {}
-            Inside::EscapesEnded if byte == b'\'' => self.inside = Inside::Escapes { escaped: false },
-            Inside::EscapesEnded => {
-                self.leave();
-                return self.statement(0, byte);
-            }
-            Inside::Line if byte == b'\n' => self.leave(),
-            Inside::Line => {}
-            Inside::Comment { depth } => match (last, byte) {
-                (b'*', b'/') if *depth == 1 => self.leave(),
-                (b'*', b'/') => (*depth, self.last) = (*depth - 1, 0),
-                (b'/', b'*') => (*depth, self.last) = (*depth + 1, 0),
-                _ => {}
-            },
-            Inside::Dollar { name } if byte == b'$' => {
-                name.push(b'$');
-                self.inside = Inside::Dollars { name: std::mem::take(name), last: vec![] };
-            }
-            Inside::Dollar { name } if is_word(byte) => name.push(byte),
-            Inside::Dollar { .. } => {
-                self.leave();
-                return self.statement(0, byte);
-            }
-            Inside::Dollars { name, last } => {
-                last.push(byte);
-                if last.ends_with(name) {
-                    self.leave();
-                } else if last.len() > 2 * name.len() {
-                    last.drain(..name.len());
-                }
-            }
-        }
-        false
-    }
-
-    fn leave(&mut self) {
-        (self.inside, self.last, self.word) = (Inside::Statement, 0, 0);
-    }
-
-    fn statement(&mut self, last: u8, byte: u8) -> bool {
-        let word = std::mem::replace(&mut self.word, 0);
-        self.last = byte;
-        match (last, byte) {
-            (b'e' | b'E', b'\'') if word == 1 => self.inside = Inside::Escapes { escaped: false },
-            (_, b'\'' | b'"' | b'`') => self.inside = Inside::Quotes(byte),
-            (b'-', b'-') => self.inside = Inside::Line,
-            (b'/', b'*') => (self.inside, self.last) = (Inside::Comment { depth: 1 }, 0),
-            (_, b'$') if word == 0 => self.inside = Inside::Dollar { name: vec![b'$'] },
-            (_, byte) if is_word(byte) || byte == b'$' => self.word = word + 1,
-            _ => return byte == b';',
-        }
-        false
-    }
-}
-
-fn is_word(byte: u8) -> bool {
-    byte.is_ascii_alphanumeric() || byte == b'_' || byte >= 0x80
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -290,7 +261,7 @@ mod tests {
 
     #[test]
     fn errors_of_a_cluster_have_their_place_in_the_whole_text() {
-        let part = Part { text: "SELECT a;\nSELECT b".into(), place: (2, 5) };
+        let part = Part { text: "SELECT a;\nSELECT b".into(), kind: Kind::Plain, place: (2, 5) };
         let error = |line, column| {
             let message = format!("no column at line {line}, column {column}");
             Error::Node(Failure { place: Some((line, column)), ..Failure::new(FailureKind::User, message) })
@@ -299,26 +270,28 @@ mod tests {
         assert_eq!(part.locate(error(2, 8)).to_string(), "no column at line 4, column 8");
     }
 
+    fn parts(mut statements: Statements) -> Vec<(String, Kind)> {
+        std::iter::from_fn(|| statements.next().unwrap()).map(|part| (part.text, part.kind)).collect()
+    }
+
     #[test]
-    fn semicolons_in_quotes_and_comments_end_nothing() {
-        for (text, end) in [
-            ("select ';' , \";\", `;`; x", Some(22)),
-            ("select 'it''s;'", None),
-            (r"select E'a\';' ; x", Some(16)),
-            (r"select E'a''b\';'", None),
-            (r"select name'\'; x", Some(15)),
-            ("/* ; /* ; */ ; */ select 1; x", Some(27)),
-            ("select 1 /*/ ; */; x", Some(18)),
-            ("select $$ ; $$, $a$ ; $$ ; $a$, $1; x", Some(35)),
-            ("select a$b$ ; x", Some(13)),
-            ("select 1 -- ; \n ; x", Some(17)),
-            ("select 4 - -1 / 2 * 3; x", Some(22)),
-        ] {
-            assert_eq!(Scan::default().go_on(text.as_bytes()), end, "{text}");
-            let mut scan = Scan::default();
-            let bytes = text.as_bytes().iter().enumerate();
-            let one_by_one = bytes.filter_map(|(at, byte)| scan.go_on(&[*byte]).map(|_| at + 1)).last();
-            assert_eq!(one_by_one, end, "{text}");
-        }
+    fn backslash_terminators_and_help_are_found_across_pieces() {
+        let pieces = vec!["SELECT 1\\g SELECT '\\G' \\", "G\n-- note\nhe", "lp abs\nSELECT 1 AS\nhelp\n; \\?"];
+        let expected = [
+            ("SELECT 1; ", Kind::Plain),
+            (" SELECT '\\G' ; ", Kind::Vertical),
+            ("\n-- note\n", Kind::Plain),
+            ("help abs\n", Kind::Help),
+            ("SELECT 1 AS\nhelp\n;", Kind::Plain),
+            ("\\?", Kind::Help),
+        ];
+        assert_eq!(parts(Statements::of_pipe(Box::new(Pieces(pieces)))), expected.map(|(text, kind)| (text.to_owned(), kind)));
+    }
+
+    #[test]
+    fn a_function_body_is_not_split() {
+        let function = " CREATE FUNCTION f() RETURNS INT AS BEGIN RETURN 1; END";
+        let found = parts(Statements::of_entry(&format!("SELECT 1;{function}\\G")));
+        assert_eq!(found, [("SELECT 1;".to_owned(), Kind::Plain), (format!("{function}; "), Kind::Vertical)]);
     }
 }

@@ -12,8 +12,8 @@ use crate::args::{Format, SqlArgs};
 use crate::connection::Connection;
 use crate::engine::Outcome;
 use crate::output::stdout::RawStdout;
-use crate::statements::{Part, Statements};
-use crate::{Error, Result, output, progress, shell};
+use crate::statements::{Kind, Part, Statements};
+use crate::{Error, Result, help, output, progress, shell};
 
 /// How long a cancelled statement may take to end in order.
 const GRACE: Duration = Duration::from_millis(50);
@@ -101,7 +101,11 @@ fn run_part(
     out: &mut dyn Write,
     summary: &mut Summary,
 ) -> Result<()> {
-    let mut printer = output::Printer::new(format);
+    if part.kind == Kind::Help {
+        writeln!(out, "{}", help::answer(&part.text)?)?;
+        return Ok(out.flush()?);
+    }
+    let mut printer = output::Printer::of_part(format, part.kind);
     let mut print = |outcome| {
         match &outcome {
             Outcome::Done(text) => summary.message = Some(text.clone()),

@@ -6,22 +6,15 @@ use std::fs;
 use arrow::array::{Array, AsArray};
 use arrow::datatypes::DataType;
 use stoa_exec::CancelToken;
-use stoa_plan::functions::{FAMILIES, Function, NestedFunction, Volatility};
+use stoa_plan::functions::{FAMILIES, Volatility};
 use stoa_sql::{DEFINED, SPELLINGS};
 
 use super::{cell, code, repository, with_tables};
 use crate::engine::{Engine, Setup};
+use crate::help::is_listed;
 
 fn example(example: Option<&(&str, &str)>) -> String {
     example.map(|(call, result)| format!("`{}` → `{}`", cell(call), cell(result))).unwrap_or_default()
-}
-
-/// Internal functions are omitted, and so are the JSON overloads of list functions.
-fn is_listed(function: Function) -> bool {
-    match function {
-        Function::Nested(_) => !function.name().contains(' '),
-        _ => NestedFunction::named(function.name()).is_none(),
-    }
 }
 
 /// The generated tables, by marker name.

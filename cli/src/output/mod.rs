@@ -2,6 +2,7 @@
 
 pub(crate) mod stdout;
 mod table;
+mod vertical;
 
 use std::io::{self, Write};
 use std::sync::Arc;
@@ -14,11 +15,14 @@ use stoa_files::{Options, RowWriter};
 
 use crate::args::Format;
 use crate::engine::Outcome;
+use crate::statements::Kind;
 
 /// Writes the results of statements, rows as they come; a table is shown when it is complete. Messages for people are not part of the data,
 /// and left to the caller.
 pub(crate) struct Printer {
     format: Format,
+    /// Whether rows have a line per column, whatever the format.
+    is_vertical: bool,
     /// The rows of a statement, to which more may come.
     open: Option<Open>,
 }
@@ -26,6 +30,7 @@ pub(crate) struct Printer {
 /// A result of which a part is written.
 enum Open {
     Table(Box<table::Filling>),
+    Vertical(vertical::Listing),
     File(Box<RowWriter>),
     /// How many rows came.
     Count(usize),
@@ -34,7 +39,15 @@ enum Open {
 impl Printer {
     /// Nothing is written yet.
     pub fn new(format: Format) -> Printer {
-        Printer { format, open: None }
+        Printer { format, is_vertical: false, open: None }
+    }
+
+    /// A printer for a part of a script.
+    pub fn of_part(format: Format, kind: Kind) -> Printer {
+        match kind {
+            Kind::Vertical => Printer { is_vertical: true, ..Printer::new(Format::Table) },
+            Kind::Plain | Kind::Help => Printer::new(format),
+        }
     }
 
     /// Writes an outcome.
@@ -45,7 +58,11 @@ impl Printer {
         match outcome {
             Outcome::Rows { schema, batches } => {
                 self.finish(out)?;
-                self.open = Some(begin(out, self.format, schema)?);
+                self.open = Some(if self.is_vertical {
+                    Open::Vertical(vertical::Listing::new(schema))
+                } else {
+                    begin(out, self.format, schema)?
+                });
                 self.more(out, batches)
             }
             Outcome::More(batches) if batches.is_empty() => self.finish(out),
@@ -74,7 +91,7 @@ impl Printer {
     /// As [`Printer::outcome`].
     pub fn abort(&mut self, out: &mut dyn Write) -> io::Result<()> {
         match self.open.take() {
-            None | Some(Open::Table(_) | Open::Count(_)) => Ok(()),
+            None | Some(Open::Table(_) | Open::Vertical(_) | Open::Count(_)) => Ok(()),
             Some(open) => end(out, open),
         }
     }
@@ -113,6 +130,7 @@ fn begin(out: &mut dyn Write, format: Format, schema: &SchemaRef) -> io::Result<
 fn rows(out: &mut dyn Write, open: &mut Open, batch: &RecordBatch) -> io::Result<()> {
     match open {
         Open::Table(table) => table.rows(batch),
+        Open::Vertical(listing) => listing.write(out, batch),
         Open::File(writer) => writer.rows(out, batch),
         Open::Count(rows) => {
             *rows += batch.num_rows();
@@ -125,7 +143,7 @@ fn end(out: &mut dyn Write, open: Open) -> io::Result<()> {
     match open {
         Open::Table(table) => table.show(out),
         Open::File(writer) => writer.end(out),
-        Open::Count(rows) => writeln!(out, "{}", count(rows, "row")),
+        Open::Vertical(vertical::Listing { rows, .. }) | Open::Count(rows) => writeln!(out, "{}", count(rows, "row")),
     }
 }
 
@@ -135,6 +153,11 @@ pub(crate) fn text_table<'a>(header: impl IntoIterator<Item = &'a str>) -> Table
     table.load_style(presets::UTF8_FULL_CONDENSED);
     table.set_header(header);
     table
+}
+
+/// The terminal columns that the longest line of a text takes, measured as in tables.
+pub(crate) fn width(text: &str) -> u16 {
+    text_table([text]).column_max_content_widths().first().copied().unwrap_or(0)
 }
 
 /// A cell of a number.

@@ -5,6 +5,8 @@ use rustyline::validate::{ValidationContext, ValidationResult, Validator};
 use rustyline::{Context, Helper, Highlighter, Hinter};
 
 use crate::connection::Connection;
+use crate::help;
+use crate::statements::ends_statement;
 
 const KEYWORDS: &[&str] = &[
     "ALL",
@@ -108,57 +110,21 @@ fn candidates(word: &str, names: &[String]) -> Vec<String> {
 impl Validator for Input<'_> {
     fn validate(&self, context: &mut ValidationContext<'_>) -> rustyline::Result<ValidationResult> {
         let text = context.input().trim();
-        let complete = text.is_empty() || text.starts_with('\\') || ends_statement(text);
+        let is_command = text.starts_with('\\') || is_exit(text) || help::is_command(text.as_bytes());
+        let complete = text.is_empty() || is_command || ends_statement(text);
         Ok(if complete { ValidationResult::Valid(None) } else { ValidationResult::Incomplete })
     }
 }
 
-/// Whether the text ends with a semicolon that is in no quotes and no comment.
-fn ends_statement(text: &str) -> bool {
-    let mut rest = text.chars().peekable();
-    let mut last = ' ';
-    while let Some(c) = rest.next() {
-        match c {
-            '\'' | '"' | '`' => {
-                if !rest.by_ref().any(|d| d == c) {
-                    return false;
-                }
-                last = c;
-            }
-            '-' if rest.peek() == Some(&'-') => {
-                rest.by_ref().find(|d| *d == '\n');
-            }
-            '/' if rest.peek() == Some(&'*') => {
-                rest.next();
-                let mut star = false;
-                if !rest.by_ref().any(|d| std::mem::replace(&mut star, d == '*') && d == '/') {
-                    return false;
-                }
-            }
-            c if c.is_whitespace() => {}
-            c => last = c,
-        }
-    }
-    last == ';' && !stoa_sql::internal::awaits_function_end(text)
+/// Whether a line asks to leave the shell.
+pub(super) fn is_exit(line: &str) -> bool {
+    let word = line.trim_end_matches(';').trim_end();
+    ["exit", "quit", "\\q", "\\quit"].iter().any(|known| word.eq_ignore_ascii_case(known))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_statement_ends_with_a_semicolon_outside_quotes_and_comments() {
-        assert!(ends_statement("select 1;"));
-        assert!(ends_statement("select ';' ; -- done;"));
-        assert!(!ends_statement("select 1"));
-        assert!(!ends_statement("create function f() returns int as begin return 1;"));
-        assert!(ends_statement("create function f() returns int as begin return 1;\nend;"));
-        assert!(!ends_statement("select ';"));
-        assert!(!ends_statement("select 1 -- ;"));
-        assert!(ends_statement("select 1 /* don't; */; /**/"));
-        assert!(!ends_statement("select 1 /* ; */"));
-        assert!(!ends_statement("select 1; /*/"));
-    }
 
     #[test]
     fn completion_knows_names_and_keywords() {

@@ -125,6 +125,7 @@ mod server_to_cluster;
 mod sessions;
 mod settings;
 mod shared_syncs;
+mod shell;
 mod simulation;
 mod slow_nodes;
 mod small_disk;
