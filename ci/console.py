@@ -15,9 +15,10 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from playwright.sync_api import Browser, Dialog, Page, Response, expect, sync_playwright
+from console_pages import HTML, TROUBLES, open_page, run, until, views
+from console_workbench import workbench
+from playwright.sync_api import Browser, Page, Response, expect, sync_playwright
 
-HTML = "<img src=x onerror=alert(1)>"
 SETUP = f"""CREATE TABLE sales (day DATE, region TEXT, price BIGINT, SORT KEY (day));
 INSERT INTO sales SELECT DATE '2024-01-01' + (i / 100)::INT, 'region ' || (i % 7), i FROM generate_series(1, 20000) t (i);
 OPTIMIZE TABLE sales FLUSH; CREATE TABLE "<b>odd</b>" (a TEXT); INSERT INTO "<b>odd</b>" VALUES ('{HTML}');
@@ -26,42 +27,8 @@ GROUPS = "SELECT region, count(*) AS n FROM sales GROUP BY region ORDER BY regio
 ENDLESS = "SELECT count(*) AS endless FROM sales x, sales y, sales z WHERE x.price * 3 <> y.price * 7 + z.price"
 # Takes more than the 10 ms from which a profile is kept, on any machine.
 SLOW = "SELECT count(*) AS slow FROM sales x, sales y WHERE y.price <= 5000 AND x.price * 3 <> y.price * 7"
-# Width and height of a phone, of a laptop and of a screen of 4K.
-SIZES = ((390, 844), (1280, 800), (3840, 2160))
 MOST_BYTES = 200_000
 MOST_MILLISECONDS = 200
-
-TROUBLES: list[str] = []
-
-
-def open_page(browser: Browser, url: str, size: tuple[int, int] = SIZES[1], dark: bool = False) -> Page:
-    """A page that takes note of errors of its scripts, and of dialogs, which only a text taken for HTML would open."""
-    page = browser.new_page(viewport={"width": size[0], "height": size[1]}, color_scheme="dark" if dark else "light")
-
-    def dismiss(dialog: Dialog) -> None:
-        TROUBLES.append(dialog.message)
-        dialog.dismiss()
-
-    page.on("pageerror", lambda error: TROUBLES.append(str(error)))
-    page.on("dialog", dismiss)
-    page.goto(url)
-    return page
-
-
-def run(page: Page, sql: str) -> None:
-    """Runs statements by keyboard alone."""
-    page.fill("#sql", sql)
-    page.keyboard.press("Control+Enter")
-    page.wait_for_selector("#results .result, #results .bad")
-
-
-def until(page: Page, expression: str) -> object:
-    """The value of an expression once it is neither false nor zero. The page allows no text to be run as a script, so it is asked from here."""
-    for _ in range(600):
-        if value := page.evaluate(expression):
-            return value
-        page.wait_for_timeout(50)
-    raise AssertionError(f"{expression} stays false on {page.url}")
 
 
 def first_paint(page: Page, url: str) -> float:
@@ -165,7 +132,7 @@ def statements(browser: Browser, page: Page, url: str) -> None:
     run(other, SLOW)
     other.fill("#sql", ENDLESS)
     other.keyboard.press("Control+Enter")
-    page.click("nav >> text=Queries")
+    page.click("nav a:text-is('Queries')")
     line = page.locator("[aria-label='Running statements'] tr", has_text="AS endless")
     expect(line).to_contain_text("%", timeout=30_000)
     line.locator("text=Kill").click()
@@ -217,30 +184,6 @@ def other_origins(browser: Browser, url: str) -> None:
     context.close()
 
 
-def views(browser: Browser, url: str, names: list[str], shots: Path | None, password: str = "") -> None:
-    """Every view in every size, light and dark: nothing is wider than the screen."""
-    for size in SIZES:
-        for dark in (False, True):
-            page = open_page(browser, url, size, dark)
-            if password:
-                page.wait_for_selector("dialog[open]")
-                page.fill("input[name=password]", password)
-                page.keyboard.press("Enter")
-                page.wait_for_selector("#sql")
-            for name in names:
-                page.goto(f"{url}#/{name}")
-                if name.startswith("profile/"):
-                    page.press("#query", "Control+Enter")
-                # What is asked for is there.
-                until(page, "!/^…$|^Running …$/m.test(document.getElementById('main').innerText)")
-                assert page.evaluate("document.documentElement.scrollWidth") <= size[0], name
-                assert page.evaluate("document.getElementById('main').scrollWidth") <= size[0], name
-                if shots:
-                    kind = "dark" if dark else "light"
-                    page.screenshot(path=shots / f"{re.sub('[^a-z]+', '-', name)[:24]}-{size[0]}-{kind}.png")
-            page.close()
-
-
 def directory(browser: Browser, url: str, shots: Path | None) -> None:
     """The views of a data directory."""
     is_quick_and_small(browser, url)
@@ -256,6 +199,7 @@ def directory(browser: Browser, url: str, shots: Path | None) -> None:
     page.wait_for_selector("[aria-label='Memory of the process'] svg", timeout=30_000)
     profile = f"profile/{GROUPS.replace(' ', '%20')}"
     views(browser, url, ["sql", profile, "queries/microseconds", "storage", "storage/stoa/sales", "metrics"], shots)
+    workbench(browser, url, "", shots)
 
 
 def cluster(browser: Browser, url: str, secret: str, leaf: int, shots: Path | None) -> None:
@@ -268,6 +212,17 @@ def cluster(browser: Browser, url: str, secret: str, leaf: int, shots: Path | No
         page.wait_for_selector(outcome)
     run(page, "CREATE TABLE t (a BIGINT); INSERT INTO t SELECT i FROM generate_series(1, 5000) g (i); OPTIMIZE TABLE t FLUSH")
     views(browser, url, ["cluster", "cluster/stoa", "storage/stoa/t", "metrics"], shots, secret)
+    run(page, 'CREATE DATABASE "my_<i>db" PARTITIONS 2')
+    page.click("nav >> text=Cluster")
+    page.click(".leaf .tiles a:text-is('my_<i>db') >> nth=0")
+    page.wait_for_selector(".path >> text=my_<i>db")
+    expect(page.locator(".leaf .tiles > a").first).to_have_text("my_<i>db")
+    expect(page.locator(".leaf .tiles > a", has_text="stoa")).to_have_count(0)
+    workbench(browser, url, secret, shots)
+    # The first user has ended the login with the secret.
+    page.reload()
+    page.fill("input[name=password]", secret)
+    page.keyboard.press("Enter")
     page.click("nav >> text=Cluster")
     page.click("[aria-label=Databases] >> text=stoa")
     page.click("text=Change to redundancy 1")

@@ -3,7 +3,7 @@
 
 import { draw, element } from "/elements.js";
 
-const COLOURS = ["#3b7ddd", "#e8702a", "#2f9e63", "#a855c7", "#c9a227", "#d6336c"];
+export const COLOURS = ["#3b7ddd", "#e8702a", "#2f9e63", "#a855c7", "#c9a227", "#d6336c"];
 const [WIDTH, HEIGHT, LEFT, BOTTOM, TOP] = [900, 320, 70, 40, 24];
 /** Rows that a chart shows. */
 const MOST = 2000;

@@ -1,6 +1,6 @@
 // A cluster: leaves in their groups with the partitions that they have, and what a repair would move.
 
-import { bytes, counted, element } from "/elements.js";
+import { bytes, counted, element, groupBy } from "/elements.js";
 import { doing, path, watch } from "/panels.js";
 import { name, objects, query } from "/server.js";
 import { small } from "/table.js";
@@ -19,6 +19,9 @@ function databases(rows) {
   return small("Databases", [["Database", open, "wide"], ["Partitions", (row) => row.partitions, true], ["Copies", (row) => row.redundancy, true], ["State", lacks]], rows);
 }
 
+/** The database of a copy, whose name is DATABASE_PARTITION. */
+const databaseOf = (copy) => copy.database_name.replace(/_[^_]+$/, "");
+
 /** A partition on a leaf, and how far it is behind its master. */
 function partition(copy, ends) {
   const end = copy.role === "Master" ? undefined : ends.get(copy.database_name);
@@ -33,6 +36,10 @@ function leaf(row, copies, ends) {
   const is_there = row.state === "online";
   const own = copies.filter((copy) => copy.host === row.host && copy.port === row.port);
   const masters = own.filter((copy) => copy.role === "Master").length;
+  const tiles = ([database, copies]) => {
+    const list = element("ul", { class: "parts", "aria-label": `Partitions of ${database}` }, ...copies.map((copy) => partition(copy, ends)));
+    return element("div", { class: "tiles" }, element("a", { href: `#/cluster/${encodeURIComponent(database)}`, title: database }, database), list);
+  };
   const facts = is_there
     ? `${bytes(row.free_disk_bytes)} free, answers in ${Number(row.average_roundtrip_latency_ms).toFixed(1)} ms`
     : "what it has is not read from here";
@@ -43,7 +50,7 @@ function leaf(row, copies, ends) {
     element("p", { class: "dim" }, facts),
     row.details ? element("p", { class: "bad" }, row.details) : undefined,
     element("p", { class: "dim" }, `${counted(masters, "master")}, ${counted(own.length - masters, "replica")}`),
-    element("ul", { class: "parts", "aria-label": "Partitions" }, ...own.map((copy) => partition(copy, ends))),
+    ...[...groupBy(own, databaseOf)].map(tiles),
   );
 }
 
@@ -95,7 +102,7 @@ function alteration(database, change) {
 
 export function cluster(main, { parts: [database, change] }) {
   const leaves = async (rows) => {
-    const copies = objects(await query(COPIES)).filter((row) => !database || row.database_name?.replace(/_\w+$/, "") === database);
+    const copies = objects(await query(COPIES)).filter((row) => row.database_name && (!database || databaseOf(row) === database));
     const ends = new Map(copies.filter((copy) => copy.role === "Master").map((copy) => [copy.database_name, Number(copy.position)]));
     const groups = [...new Set(rows.map((row) => row.availability_group))].sort();
     const of = (group) => rows.filter((row) => row.availability_group === group).map((row) => leaf(row, copies, ends));

@@ -8,19 +8,26 @@ import { pipelines } from "/pipelines.js";
 import { profile } from "/profile.js";
 import { queries } from "/queries.js";
 import { current, login, logout, whenLoggedOut } from "/server.js";
+import { sessions } from "/sessions.js";
 import { storage } from "/storage.js";
+import { topQueries } from "/top.js";
 import { materializedViews } from "/views.js";
 
 const VIEWS = [
   ["sql", "SQL", editor],
   ["profile", "Profile", profile],
   ["queries", "Queries", queries],
+  ["top", "Top queries", topQueries],
+  ["sessions", "Sessions", sessions],
   ["storage", "Storage", storage],
   ["pipelines", "Pipelines", pipelines],
   ["views", "Views", materializedViews],
   ["metrics", "Metrics", metrics],
   ["cluster", "Cluster", cluster],
 ];
+
+/** Set between a logout and the next page, which must not log in by itself on a server without a password. */
+const LOGGED_OUT = "stoa.out";
 
 const main = document.getElementById("main");
 const dialog = document.getElementById("login");
@@ -51,6 +58,8 @@ function decoded(part) {
 function show() {
   const [, view, ...rest] = location.hash.split("/");
   const [id, title, open] = VIEWS.find(([id]) => id === view) ?? VIEWS[0];
+  // A link that sorts or narrows a view keeps the keyboard's focus in the view.
+  const focused = main.className === id && main.contains(document.activeElement) && document.activeElement.matches("a, input");
   leave?.();
   main.replaceChildren();
   main.className = id;
@@ -64,9 +73,12 @@ function show() {
   const clicked = requested === location.hash;
   requested = undefined;
   leave = open(main, { argument: parts.join("/"), parts, go, user, clicked });
+  if (focused && document.activeElement === document.body) main.focus();
 }
 
 function welcome(found) {
+  // Nothing of one user stays on the page of the next.
+  if (user && user.user !== found.user) return location.reload();
   const is_new = !user;
   user = found;
   const links = VIEWS.filter(([id]) => id !== "cluster" || user.cluster).map(([id, title]) => element("a", { href: `#/${id}`, "data-view": id }, title));
@@ -100,8 +112,11 @@ form.addEventListener("submit", async (event) => {
 dialog.addEventListener("cancel", (event) => event.preventDefault());
 document.getElementById("leave").addEventListener("click", async () => {
   await logout().catch(() => {});
+  sessionStorage.setItem(LOGGED_OUT, "1");
   location.reload();
 });
 window.addEventListener("hashchange", show);
 whenLoggedOut(ask);
-current().then(welcome, (error) => ask(error.status === 401 ? "" : error.message));
+if (sessionStorage.getItem(LOGGED_OUT)) ask();
+else current().then(welcome, (error) => ask(error.status === 401 ? "" : error.message));
+sessionStorage.removeItem(LOGGED_OUT);

@@ -1,8 +1,10 @@
-// The SQL editor: completion, several statements, results as tables and charts, the text in the address.
+// The SQL editor: the schema tree, completion, several statements, results as tables and charts, the text in the address.
 
 import { chart, series } from "/chart.js";
 import { counted, element, grouped, time } from "/elements.js";
-import { keepOpen, name, objects, query, run } from "/server.js";
+import { highlighting, sqlLine } from "/highlight.js";
+import { schema } from "/schema.js";
+import { keepOpen, literal, name, objects, query, run } from "/server.js";
 import { csv, grid } from "/table.js";
 
 const WORDS = `SELECT FROM WHERE GROUP BY ORDER HAVING LIMIT JOIN LEFT INNER ON AS AND OR NOT NULL IN EXISTS BETWEEN LIKE CASE WHEN THEN ELSE END
@@ -20,17 +22,30 @@ keepOpen(TAB);
 /** Names of tables and columns, for completion. They come when they come. */
 let names = [];
 
+/** The current database of the tab's session, once it is known. */
+let database;
+/** Statements after which the schema is the same. */
+const KEEPS_SCHEMA = /^\s*(INSERT|UPDATE|DELETE|REPLACE|BEGIN|EXPLAIN)\b/i;
+
 async function learn() {
-  const tables = objects(await query("SHOW TABLES")).map((row) => row.table ?? Object.values(row)[0]);
-  const found = tables.map((table) => [table, "table"]);
-  const columns = "SELECT table_name AS home, column_name AS field FROM information_schema.COLUMNS WHERE table_schema = database()";
-  found.push(...objects(await query(columns, 20_000)).map((column) => [column.field, column.home]));
-  names = found;
+  const where = `WHERE table_schema = ${literal(database)}`;
+  const tables = objects(await query(`SELECT table_name AS home FROM information_schema.TABLES ${where}`, 20_000));
+  const columns = objects(await query(`SELECT table_name AS home, column_name AS field FROM information_schema.COLUMNS ${where}`, 20_000));
+  names = [...tables.map((table) => [table.home, "table"]), ...columns.map((column) => [column.field, column.home])];
+}
+
+/** Replaces a part of the text, by default the selection, as typing would: unlike setRangeText, it can be undone. */
+function type(area, text, from = area.selectionStart, to = area.selectionEnd) {
+  area.focus();
+  area.setSelectionRange(from, to);
+  if (document.execCommand("insertText", false, text)) return;
+  area.setRangeText(text, from, to, "end");
+  area.dispatchEvent(new Event("input"));
 }
 
 /** The completions of the word before the cursor: the word and where it comes from. */
 function completions(before) {
-  const word = /[\w$]+$/.exec(before)?.[0] ?? "";
+  const word = /[\w$]+$/.exec(before.slice(-200))?.[0] ?? "";
   if (word === "") return [word, []];
   const begins = ([text]) => text.toLowerCase().startsWith(word.toLowerCase()) && text.length > word.length;
   const all = [...names.filter(begins), ...WORDS.map((text) => [text, ""]).filter(begins)];
@@ -48,9 +63,8 @@ function completing(area) {
   };
   const take = (at) => {
     const text = /\W/.test(found[at][0]) ? name(found[at][0]) : found[at][0];
-    area.setRangeText(text, area.selectionStart - word.length, area.selectionStart, "end");
+    type(area, text, area.selectionStart - word.length, area.selectionStart);
     close();
-    area.focus();
   };
   const show = () => {
     [word, found] = completions(area.value.slice(0, area.selectionStart));
@@ -73,9 +87,10 @@ function completing(area) {
     list.children[chosen].scrollIntoView({ block: "nearest" });
     area.setAttribute("aria-activedescendant", `hint${chosen}`);
   };
-  area.addEventListener("input", show);
+  area.addEventListener("input", (event) => (event.isComposing || event.inputType?.startsWith("history") ? close() : show()));
   area.addEventListener("blur", close);
   area.addEventListener("keydown", (event) => {
+    if (event.isComposing) return;
     if (event.key === " " && event.ctrlKey) {
       event.preventDefault();
       show();
@@ -97,7 +112,7 @@ function download(result) {
 
 /** What one statement gave. */
 function shown(result, { profile }) {
-  const made = element("section", { class: "result" }, element("div", { class: "statement" }, result.sql.slice(0, 500)));
+  const made = element("section", { class: "result" }, element("div", { class: "statement" }, sqlLine(result.sql, 500)));
   if (result.message) made.append(element("p", { class: "good" }, result.message));
   if (result.plan) made.append(element("pre", { tabindex: "0" }, result.plan));
   if (!result.columns) return made;
@@ -171,8 +186,11 @@ export function editor(main, { argument, go }) {
     const saved = /identified|password|credentials|(create|alter|replace|aggregator)\s+(user|pipeline)\b/i.test(area.value) ? "" : area.value;
     localStorage.setItem(KEPT, saved);
     history.replaceState(null, "", `#/sql/${encodeURIComponent(saved)}`);
+    begin(sql);
+  };
+  const begin = (sql) => {
     results.replaceChildren(element("p", { class: "dim" }, "Running …"));
-    execute(sql);
+    return execute(sql);
   };
   const execute = async (sql) => {
     repeatable = undefined;
@@ -184,7 +202,11 @@ export function editor(main, { argument, go }) {
       if (answer.error) results.append(failed(answer.error, area));
       else if (answer.results.every((result) => result.query)) repeatable = sql;
       state.textContent = `${answer.database}${answer.transaction ? ", a transaction is open" : ""}`;
-      if (answer.results.some((result) => !result.columns)) learn().catch(() => {});
+      if (answer.database !== database) use(answer.database);
+      if (answer.results.some((result) => !result.columns && !KEEPS_SCHEMA.test(result.sql))) {
+        tree.refresh();
+        learn().catch(() => {});
+      }
     } catch (error) {
       results.replaceChildren(element("p", { class: "bad", role: "alert" }, error.message));
     }
@@ -201,12 +223,21 @@ export function editor(main, { argument, go }) {
   });
   const refresh = autoRefresh(() => repeatable && execute(repeatable));
   const hint = element("span", { class: "dim hint" }, "Ctrl+Enter runs, Ctrl+Space completes");
-  main.append(
-    element("div", { class: "editor" }, area, completing(area)),
-    element("div", { class: "row" }, run_button, stop, rows, refresh.label, state, hint),
-    results,
-  );
-  learn().catch(() => {});
+  const tree = schema({
+    // A name must not merge with a word or a quoted name before it.
+    insert: (text) => type(area, /[\w"`']/.test(area.value[area.selectionStart - 1] ?? "") ? ` ${text}` : text),
+    preview: (sql) => running || begin(sql).then(() => results.scrollIntoView({ block: "nearest" })),
+  });
+  const use = (found) => {
+    database = found;
+    tree.open(database);
+    learn().catch(() => {});
+  };
+  const controls = element("div", { class: "row" }, run_button, stop, rows, refresh.label, state, hint);
+  main.append(tree.made, element("div", { class: "work" }, element("div", { class: "editor" }, highlighting(area), completing(area)), controls, results));
+  // The FROM makes it a monitoring query, which the top queries leave out.
+  if (database) use(database);
+  else query("SELECT database() FROM information_schema.SCHEMATA LIMIT 1").then((found) => use(database ?? found.rows[0][0]), () => {});
   if (!matchMedia("(pointer: coarse)").matches) area.focus();
   return refresh.end;
 }

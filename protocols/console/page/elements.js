@@ -60,3 +60,14 @@ export const percent = (part, all) => (all ? `${Math.round((100 * part) / all)} 
 
 /** A count with its noun: 1 row, 2 rows. */
 export const counted = (number, noun) => `${grouped(number)} ${noun}${Number(number) === 1 ? "" : "s"}`;
+
+/** A map from each key to its items, in their order. */
+export function groupBy(items, keyOf) {
+  const groups = new Map();
+  for (const item of items) {
+    const key = keyOf(item);
+    if (!groups.has(key)) groups.set(key, []);
+    groups.get(key).push(item);
+  }
+  return groups;
+}

@@ -1,6 +1,7 @@
 // Panels: each is made of the rows of a statement, which it shows and which opens in the editor.
 
 import { element } from "/elements.js";
+import { sqlBlock, sqlLine } from "/highlight.js";
 import { objects, query } from "/server.js";
 import { small } from "/table.js";
 
@@ -10,7 +11,7 @@ const AGAIN = 2000;
 /** The statement that something is made of, with the way into the editor. */
 export function statement(sql) {
   const open = element("a", { href: `#/sql/${encodeURIComponent(sql)}`, "aria-label": `Open in the editor: ${sql.slice(0, 200)}` }, "Open");
-  return element("footer", { class: "statement" }, element("code", { title: sql }, sql.replace(/\s+/g, " ")), open);
+  return element("footer", { class: "statement" }, sqlLine(sql, 400, { title: sql }), open);
 }
 
 /** A part for `watch` that shows the rows of a statement as a table. */
@@ -31,7 +32,7 @@ export function path(...steps) {
 /**
  * Shows panels that look at the server again and again. A part has a title, its statement, and `make`, which makes an element of its rows.
  * It keeps the last one when the statement fails, unless it is only good `fresh`. `every`: milliseconds between two looks; `also`: other
- * statements that `make` uses.
+ * statements that `make` uses. Input in its `note` makes it look at once.
  */
 export function watch(main, parts) {
   let shows = true;
@@ -43,20 +44,24 @@ export function watch(main, parts) {
     const panel = element("section", { class: `panel ${kind}`, "aria-label": title }, head, trouble, content, ...[sql, ...also].map(statement));
     place.append(panel);
     content.append(element("p", { class: "dim" }, "…"));
+    let [timer, looks] = [undefined, 0];
     const look = async () => {
+      clearTimeout(timer);
+      const own = ++looks;
       if (!document.hidden) {
         try {
           const made = await make(objects(await query(sql)));
           // A part that is read or used stays as it is.
-          if (!content.contains(document.activeElement) && !content.querySelector("details[open]")) content.replaceChildren(made);
+          if (own === looks && !content.contains(document.activeElement) && !content.querySelector("details[open]")) content.replaceChildren(made);
           trouble.textContent = "";
         } catch (error) {
           trouble.textContent = error.message;
           if (fresh || content.textContent === "…") content.replaceChildren();
         }
       }
-      if (shows) setTimeout(look, every);
+      if (own === looks) timer = setTimeout(() => shows && look(), every);
     };
+    note?.addEventListener("input", look);
     look();
   }
   return () => (shows = false);
@@ -83,7 +88,7 @@ export function doing(title, sql, sure) {
 function confirmed(question, sql, choice = true) {
   const no = choice ? element("button", { type: "submit", value: "" }, "Cancel") : undefined;
   const yes = element("button", { type: "submit", value: "yes", class: "main" }, choice ? "Run it" : "Close");
-  const form = element("form", { method: "dialog" }, element("p", {}, question), element("pre", {}, sql), element("div", { class: "row end" }, no, yes));
+  const form = element("form", { method: "dialog" }, element("p", {}, question), sqlBlock(sql), element("div", { class: "row end" }, no, yes));
   const dialog = element("dialog", { "aria-label": question }, form);
   document.body.append(dialog);
   dialog.showModal();

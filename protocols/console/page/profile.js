@@ -1,6 +1,7 @@
 // What a query did, as a tree: expected and real rows, time, what was skipped and by what, encodings and kernels, memory, disk, the network.
 
 import { bar, brief, bytes, counted, element, grouped, percent, time } from "/elements.js";
+import { highlighting } from "/highlight.js";
 import { statement } from "/panels.js";
 import { run } from "/server.js";
 
@@ -128,7 +129,7 @@ export function profile(main, { argument, go, clicked }) {
   });
   const open = () => go("sql", area.value);
   main.append(
-    element("div", { class: "editor" }, area),
+    element("div", { class: "editor" }, highlighting(area)),
     element("div", { class: "row" }, element("button", { type: "button", class: "main", onclick: start }, "Profile"), stop, element("button", { type: "button", onclick: open }, "Open in the editor")),
     shown,
   );

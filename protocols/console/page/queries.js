@@ -1,14 +1,15 @@
 // Statements: those that run, with their progress and an end to them, and those that ended, with what they did.
 
 import { bar, brief, bytes, element, grouped, time } from "/elements.js";
+import { sqlBlock, sqlLine } from "/highlight.js";
 import { doing, watch } from "/panels.js";
 import { drawn } from "/profile.js";
-import { objects, query } from "/server.js";
+import { literal, objects, query } from "/server.js";
 import { small } from "/table.js";
 
 /** The ways to sort ended statements: column, title, and its value for people. */
 const ORDERS = [
-  ["began", "Began", (row) => element("time", {}, row.began.slice(11, 19)), true],
+  ["began", "Began (UTC)", (row) => element("time", {}, row.began.slice(11, 19)), true],
   ["microseconds", "Time", (row) => time(Number(row.microseconds) / 1000), true],
   ["memory_bytes", "Memory", (row) => (row.memory_bytes === null ? "" : bytes(row.memory_bytes)), true],
   ["bytes_read", "Read", (row) => (row.bytes_read === null ? "" : bytes(row.bytes_read)), true],
@@ -37,8 +38,11 @@ function pools(rows) {
 
 const open = (sql) => element("a", { href: `#/sql/${encodeURIComponent(sql)}` }, "Open");
 
+/** The columns of STATEMENTS that `ended` uses. */
+export const ENDED = "id, user, db, began, microseconds, memory_bytes, rows_read, bytes_read, error, info, host, port";
+
 /** A statement that unfolds to its whole text and what it did. */
-function ended(row, go) {
+export function ended(row, go) {
   const inside = element("div", { class: "ended" });
   const fill = async (event) => {
     if (!event.currentTarget.open || inside.firstChild) return;
@@ -49,16 +53,18 @@ function ended(row, go) {
     const again = element("a", { href: `#/profile/${encodeURIComponent(row.info)}`, onclick: profile }, "Profile it again");
     const where = row.host ? `, through ${row.host}:${row.port}` : "";
     const facts = `${row.user} on ${row.db}${where}, began ${row.began.slice(0, 19)} UTC${row.rows_read === null ? "" : `, read ${grouped(row.rows_read)} rows`}`;
-    inside.append(element("p", { class: "dim" }, facts), element("pre", { tabindex: "0" }, row.info), element("p", { class: "row" }, open(row.info), again));
+    inside.append(element("p", { class: "dim" }, facts), sqlBlock(row.info), element("p", { class: "row" }, open(row.info), again));
     if (row.error) inside.prepend(element("p", { class: "bad" }, row.error));
     try {
-      const [found] = objects(await query(`SELECT profile FROM information_schema.STATEMENTS WHERE id = ${Number(row.id)}`));
+      // IDs start anew after a restart.
+      const which = `id = ${BigInt(row.id)} AND began = ${literal(row.began)}`;
+      const [found] = objects(await query(`SELECT profile FROM information_schema.STATEMENTS WHERE ${which}`));
       if (found?.profile) inside.append(drawn(JSON.parse(found.profile)));
     } catch (error) {
       inside.append(element("p", { class: "bad" }, error.message));
     }
   };
-  const shown = element("code", {}, row.info.replace(/\s+/g, " ").slice(0, 300));
+  const shown = sqlLine(row.info, 300);
   const failed = row.error ? element("span", { class: "tag bad" }, "failed") : undefined;
   return element("details", { ontoggle: fill }, element("summary", {}, failed, shown), inside);
 }
@@ -76,7 +82,7 @@ export function queries(main, { parts, go }) {
       ["Time", (row) => time(Number(row.time_ms)), true],
       ["Pool", (row) => row.resource_pool],
       ["Progress", (row) => (row.state === "queued" ? element("span", { class: "tag" }, "queued") : done(row))],
-      ["Statement", (row) => element("code", { class: "clip" }, (row.info ?? "").slice(0, 2000)), "wide"],
+      ["Statement", (row) => sqlLine(row.info ?? "", 400, { class: "clip" }), "wide"],
       ["", (row) => element("span", { class: "row" }, open(row.info ?? ""), row.id !== "0" ? doing("Kill", `KILL QUERY ${row.id}`) : undefined)],
     ];
     return small("Running statements", columns, others);
@@ -94,8 +100,7 @@ export function queries(main, { parts, go }) {
     const columns = ORDERS.map((way) => [head(way), sized(way[2], way[0]), way[3]]);
     return small("Ended statements", [...columns, ["Statement", (row) => ended(row, go), "wide"]], rows);
   };
-  const columns = "id, user, db, began, microseconds, memory_bytes, rows_read, bytes_read, error, info, host, port";
-  const last = `SELECT ${columns} FROM information_schema.STATEMENTS ORDER BY ${order} DESC NULLS LAST LIMIT 100`;
+  const last = `SELECT ${ENDED} FROM information_schema.STATEMENTS ORDER BY ${order} DESC NULLS LAST LIMIT 100`;
   return watch(main, [
     { title: "Running statements", sql: "SELECT id, user, db, time_ms, resource_pool, state, progress, info FROM information_schema.PROCESSLIST WHERE command = 'Query' ORDER BY time_ms DESC", make: running, every: 1000 },
     { title: "Ended statements", sql: last, make, every: 5000 },

@@ -1,6 +1,7 @@
 // Materialized views with the size, coverage and hits of their states.
 
 import { bytes, counted, element, grouped, percent } from "/elements.js";
+import { sqlLine } from "/highlight.js";
 import { panel, watch } from "/panels.js";
 
 const known = (column, format) => (row) => (row[column] === null ? "" : format(row[column]));
@@ -8,7 +9,7 @@ const known = (column, format) => (row) => (row[column] === null ? "" : format(r
 function definition(row) {
   const count = row.skipped_segments > 0 ? `${counted(row.skipped_segments, "segment")} skipped: ` : "";
   const skipped = row.skip_reason && count + row.skip_reason;
-  return element("div", {}, element("code", {}, row.definition), element("p", { class: "bad" }, skipped));
+  return element("div", {}, sqlLine(row.definition ?? "", 5000), element("p", { class: "bad" }, skipped));
 }
 
 const COLUMNS = [
