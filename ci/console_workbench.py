@@ -9,7 +9,8 @@ from pathlib import Path
 from console_pages import HTML, SIZES, log_in, open_page, run, until, views
 from playwright.sync_api import Browser, Locator, Page, expect
 
-DATABASE, TABLE, COLUMN, USER = "a'<b>\"db", f"{HTML}\"t'", 'c "<i>`', "ada<b>"
+# A cluster allows only lower-case letters, digits and underscores in the name of a database.
+DATABASE, TABLE, COLUMN, USER = "a_shop", f"{HTML}\"t'", 'c "<i>`', "ada<b>"
 # More than the tree shows at first.
 VIEWS = 205
 # It takes more than the 10 ms from which a profile is kept.
@@ -103,6 +104,16 @@ def schema_tree(page: Page, shots: Path | None) -> None:
     expect(page.locator("#sql")).to_have_value('"number"')
 
 
+def odd_database(page: Page) -> None:
+    """On a server, the name of a database can have quotes too."""
+    database = "z'<b>\"db"
+    run(page, f"CREATE DATABASE {quoted(database)}; CREATE VIEW {quoted(database, 'inside')} AS SELECT 'found' AS a")
+    node(page, database).click()
+    node(page, "inside").hover()
+    node(page, "inside").get_by_text("Preview").click()
+    page.wait_for_selector(".grid >> text=found")
+
+
 def highlighting(page: Page) -> None:
     """The copy behind the editor has the tokens' colours, follows scrolling, and gives way to an input method."""
     sql = f"SELECT upper('it''s {HTML}'), E'\\' FROM', $x$ ' $x$, \"from\", 1.5::INT /* a /* b */ WHERE */ -- '\nAS x"
@@ -186,7 +197,7 @@ def ordinary_user(page: Page) -> None:
 def sessions(admin: Page, user: Page, shots: Path | None) -> None:
     """A blocked update is shown with its blocker, can be cancelled, and goes on when the blocker is ended."""
     update = f"UPDATE {ODD} SET {quoted(COLUMN)} = 1 WHERE id = 1"
-    execute(admin, f"BEGIN; SELECT * FROM {ODD} WHERE id = 1 FOR UPDATE", "holder")
+    execute(admin, f"USE {DATABASE}; BEGIN; SELECT * FROM {ODD} WHERE id = 1 FOR UPDATE", "holder")
     execute(user, "SET innodb_lock_wait_timeout = 120", "waiter")
     send(user, update, "waiter")
     for page in (admin, user):
@@ -234,6 +245,8 @@ def workbench(browser: Browser, url: str, secret: str, shots: Path | None) -> No
     execute(admin, "; ".join(f"CREATE VIEW {quoted(DATABASE, f'v{n}')} AS SELECT {n} AS number" for n in range(1, VIEWS + 1)))
     execute(admin, "; ".join(f"SELECT {n}" for n in range(VIEWS)))
     admin.click("text=Refresh >> nth=0")
+    if not secret:
+        odd_database(admin)
     schema_tree(admin, shots)
     highlighting(admin)
     digest = top_queries(admin, shots)
