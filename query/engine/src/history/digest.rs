@@ -78,12 +78,12 @@ fn first_token(text: &str) -> (Option<Token<'_>>, usize) {
         [b'/', b'*', ..] => (None, until(2, "*/")),
         [1 | b'?', ..] => (Some(Token::Literal), 1),
         [byte, ..] if byte.is_ascii_control() || *byte == b' ' => (None, 1),
-        [b'\'', ..] => (Some(Token::Literal), string_length(text, 1, false)),
+        [b'\'', ..] => (Some(Token::Literal), quoted_length(text, 1, false)),
         [prefix @ (b'e' | b'E' | b'x' | b'X' | b'n' | b'N' | b'b' | b'B'), b'\'', ..] => {
-            (Some(Token::Literal), string_length(text, 2, prefix.eq_ignore_ascii_case(&b'e')))
+            (Some(Token::Literal), quoted_length(text, 2, prefix.eq_ignore_ascii_case(&b'e')))
         }
         [b'"' | b'`', ..] => {
-            let length = until(1, &text[..1]);
+            let length = quoted_length(text, 1, false);
             (Some(Token::Quoted(&text[..length])), length)
         }
         [b'$', rest @ ..] => {
@@ -107,14 +107,15 @@ fn first_token(text: &str) -> (Option<Token<'_>>, usize) {
     }
 }
 
-/// An unterminated string extends to the end.
-fn string_length(text: &str, mut at: usize, has_escapes: bool) -> usize {
+/// The length of a string or name whose opening quote precedes `at`. An unterminated one extends to the end.
+fn quoted_length(text: &str, mut at: usize, has_escapes: bool) -> usize {
+    let quote = text.as_bytes()[at - 1];
     loop {
         match text.as_bytes().get(at..).unwrap_or_default() {
             [] => return text.len(),
-            [b'\'', b'\'', ..] => at += 2,
+            [first, second, ..] if [*first, *second] == [quote; 2] => at += 2,
             [b'\\', ..] if has_escapes => at += 2,
-            [b'\'', ..] => return at + 1,
+            [first, ..] if *first == quote => return at + 1,
             _ => at += 1,
         }
     }
@@ -196,6 +197,7 @@ mod tests {
         }
         assert_eq!(text("set @a = 'é' || 1.5"), "SET @a = ? || ?");
         assert_eq!(text("SELECT count(*) - 1 FROM t WHERE a IN (SELECT 2)"), "SELECT count(*) - ? FROM t WHERE a IN (SELECT ?)");
+        assert_eq!(text(r#"SELECT "a""b" FROM t"#), r#"SELECT "a""b" FROM t"#);
         assert_ne!(digest(&Shape::of("SELECT a FROM t")).0, digest(&Shape::of("SELECT b FROM t")).0);
     }
 
