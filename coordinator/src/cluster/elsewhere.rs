@@ -200,7 +200,7 @@ impl Fragments for QueryOnDatabases<'_> {
 }
 
 /// The error of a change of another database than that of the transaction.
-pub(super) fn one_database(name: &str) -> Error {
-    let way_out = "COMMIT first, or USE that database before BEGIN";
+pub(super) fn one_database(name: &str, selected: &str) -> Error {
+    let way_out = format!("this one has written to or locked rows of '{selected}', so COMMIT first");
     Error::Invalid(format!("table '{name}' is in another database, and a transaction can modify only one: {way_out}"))
 }

@@ -88,6 +88,8 @@ pub(super) struct ClusterTransaction {
     may_hold_locks: bool,
     has_table_locks: bool,
     is_autocommit: bool,
+    /// It can write only to the database of its participants.
+    has_selected_database: bool,
     /// That of a commit which the last write has carried.
     outcome: Option<Result<()>>,
     /// It has locked rows that it may not write, so the prepare would not notice the loss of those locks.
@@ -136,6 +138,7 @@ impl ClusterTransaction {
             may_hold_locks: false,
             has_table_locks: false,
             is_autocommit: false,
+            has_selected_database: false,
             outcome: None,
             has_locking_reads: false,
             retains_snapshot: AtomicBool::new(false),
@@ -157,7 +160,7 @@ impl ClusterTransaction {
 
     /// The same for a single statement that changes a table and is retried after a conflict.
     pub fn autocommit(mut self, table: &str) -> ClusterTransaction {
-        self.is_autocommit = true;
+        (self.is_autocommit, self.has_selected_database) = (true, true);
         let is_retry = self.client_transactions.pin_next.swap(false, Ordering::Relaxed);
         // All copies of a REFERENCE table must be changed from the same state.
         if !is_retry && self.def(table).is_ok_and(|def| !def.reference) {
@@ -197,7 +200,7 @@ impl ClusterTransaction {
         let own = match TableName::decode(table) {
             TableName { database: None, .. } if self.home.name == self.database().name => table,
             TableName { database: Some(database), table: own } if database == self.database().sql_name => own,
-            _ => return Err(one_database(table)),
+            _ => return Err(one_database(table, &self.database().sql_name)),
         };
         let find = |database: &Database| database.tables.get(&own.to_lowercase()).cloned();
         // The session may have created a temporary table since the transaction began.
@@ -233,23 +236,19 @@ fn numbered(to: &Participants, batch: &RecordBatch, rows: &[u32], first: usize) 
 }
 
 impl Transaction for ClusterTransaction {
-    /// A transaction writes to one database: the current one when it first reaches a leaf. It reads the others at its timestamp.
     fn use_database(&mut self, name: &str) -> Result<()> {
         // It has no partitions, so no unqualified name reaches the leaves.
         if name == "information_schema" {
             return Ok(());
         }
-        let own = &mut self.participants;
+        let own = &self.participants;
         self.home = if own.database.sql_name == name { own.database.clone() } else { self.shared.admin.resolve_current(name)? };
-        let has_reads = self.reads.as_ref().is_some_and(|reads| reads.lock().contains_key(&own.database.name));
-        if own.open.get_mut().is_empty() && !*own.keeps_snapshot.get_mut() && !has_reads {
-            own.database = self.home.clone();
-        }
+        self.follow_current_database();
         self.retain_current_database()
     }
 
     fn will_write(&mut self, table: &str) -> Result<()> {
-        self.adopt_database(TableName::decode(table).database)
+        self.select_database(TableName::decode(table).database)
     }
 
     fn see_files(&mut self, files: &FileTables) {
@@ -416,6 +415,7 @@ impl Transaction for ClusterTransaction {
 
     fn lock_table(&mut self, table: &str, timeout: Duration, cancel: &CancelToken) -> Result<()> {
         self.require_locks("table locking")?;
+        self.will_write(table)?;
         (self.may_hold_locks, self.has_table_locks) = (true, true);
         self.request_table_lock(&*self.def(table)?)?;
         self.wait_for_lock(timeout, cancel)

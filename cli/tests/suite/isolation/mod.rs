@@ -40,10 +40,10 @@ fn run_schedule(address: &str, level: &str, steps: &str) -> Result<(), String> {
     Ok(())
 }
 
-fn check(address: &str) {
+fn run_schedules(address: &str, schedules: &str) {
     Connection::new(address, "root").ok(TABLES);
     let mut failures = vec![];
-    for schedule in include_str!("schedules.txt").split("\n\n").skip(1) {
+    for schedule in schedules.split("\n\n").skip(1) {
         let (title, steps) = schedule.split_once('\n').unwrap();
         let (name, levels) = title.split_once(": ").unwrap();
         for level in levels.replace("ALL", "AUTO READ-COMMITTED REPEATABLE-READ SERIALIZABLE INNODB").split(' ') {
@@ -51,6 +51,10 @@ fn check(address: &str) {
         }
     }
     assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+fn check(address: &str) {
+    run_schedules(address, include_str!("schedules.txt"));
     a_stalled_load_times_out(address);
     contention::check(address);
 }
@@ -124,4 +128,35 @@ fn a_cluster_session_works_without_a_database() {
         root.ok("CREATE DATABASE d; CREATE TABLE d.t (n INT); BEGIN; INSERT INTO d.t VALUES (4); COMMIT; SELECT n FROM d.t"),
         "4"
     );
+}
+
+fn write_outside_the_current_database(address: &str) {
+    let mut root = Connection::new(address, "root");
+    root.ok("CREATE DATABASE d; CREATE TABLE d.w (n INT); INSERT INTO d.w VALUES (5)");
+    run_schedules(address, include_str!("other_database.txt"));
+
+    root.ok("CREATE USER ada; GRANT SELECT ON stoa.* TO ada; GRANT CREATE TEMPORARY TABLES ON d.* TO ada");
+    let mut ada = Connection::new(address, "ada");
+    ada.ok("USE stoa; CREATE TEMPORARY TABLE d.w (own INT); BEGIN; INSERT INTO d.w VALUES (1); COMMIT");
+    assert!(ada.ok("DESCRIBE d.w").starts_with("own "));
+    assert!(ada.run("DROP TEMPORARY TABLE d.w; DELETE FROM d.w").starts_with("error 1142"));
+}
+
+#[test]
+fn a_server_writes_outside_the_current_database() {
+    on_server(&[], write_outside_the_current_database);
+}
+
+#[test]
+fn the_first_write_selects_the_database_on_a_cluster() {
+    let cluster = Cluster::start_with(2, 2, &[]);
+    cluster.ok("CREATE USER root");
+    let record = cluster.record();
+    let follower = record["nodes"][1]["mysql"].as_str().unwrap();
+    write_outside_the_current_database(follower);
+
+    let mut root = Connection::new(follower, "root");
+    let refusal = root.run("BEGIN; UPDATE d.w SET n = 8; DELETE FROM t");
+    assert!(refusal.contains("has written to or locked rows of 'd'"), "{refusal}");
+    assert_eq!(root.ok("COMMIT; SELECT n, (SELECT count(*) FROM t) FROM d.w"), "8 2");
 }

@@ -25,6 +25,14 @@ pub(super) struct ReadSet {
     elsewhere: Option<Participants>,
 }
 
+impl ReadSet {
+    /// Its database is no longer the transaction's own, so its tables are validated as a whole.
+    pub fn leave_to(&mut self, participants: Participants) {
+        self.unrecorded.clone_from(&self.tables);
+        self.elsewhere = Some(participants);
+    }
+}
+
 impl Participants {
     /// Begins on all masters.
     pub(super) fn begin_everywhere(&self) -> Result<()> {
@@ -112,7 +120,7 @@ impl ClusterTransaction {
         let own = &self.participants;
         let reads = self.reads.as_ref().map(Mutex::lock);
         for (database, set) in reads.iter().flat_map(|reads| reads.iter()).filter(|(_, set)| !set.unrecorded.is_empty()) {
-            // USE may have made it the transaction's database after the read.
+            // USE or the first write may have made it the transaction's database after the read.
             let participants = set.elsewhere.as_ref().filter(|_| !own.is_on(database)).unwrap_or(own);
             participants
                 .validate(participants.database.placement()?.into_keys().collect(), set.unrecorded.iter().cloned().collect())?;

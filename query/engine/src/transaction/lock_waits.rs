@@ -54,6 +54,7 @@ pub(crate) enum OnChange {
 /// The part of a statement that runs again after a lock wait or a conflict.
 pub(crate) struct Restartable<'a, T> {
     pub transactions: &'a Transactions,
+    /// Empty for a FOR UPDATE that locks no table.
     pub table: &'a str,
     /// The tables to lock if it restarts repeatedly.
     pub escalates_to: &'a [&'a str],
@@ -73,7 +74,9 @@ impl<T> Restartable<'_, T> {
         open.going()?.keep_intent(self.transactions, self.table, self.cancel)?;
         let (on_change, restarts) = open.going().map(|going| (going.on_change(), going.restarts))?;
         let done = open.run_for(Purpose::Write, self.transactions.store(), self.cancel, &mut |transaction| {
-            transaction.will_write(self.table)?;
+            if !self.table.is_empty() {
+                transaction.will_write(self.table)?;
+            }
             let mut waited = false;
             let done = self.with_waits(transaction, on_change, restarts, &mut waited);
             if (waited || done.is_err()) && on_change != OnChange::RestartOuter {
