@@ -11,6 +11,7 @@ use stoa_exec::write::internal::runs_in_stages;
 use stoa_exec::write::{RowProgram, WriteCounts, id_columns};
 use stoa_plan::Query;
 use stoa_plan::internal::SmallWrite;
+use stoa_plan::names::TableName;
 use stoa_plan::write::internal::ChangedColumns;
 use stoa_plan::write::{DistributedWrite, LeafOperator, WriteKind, WriteStep, defer_nextval, is_point_write, leaf_input};
 
@@ -79,7 +80,9 @@ pub(super) fn small_plan(
     let ([clause], none) = (&draft.clauses[..], WriteCounts::default()) else { return None };
     let is_supported =
         keeps_entries(def, draft) && leaves_run_steps(store, def, steps) && store.deployment().leaves_run_whole_plans();
-    (is_supported && draft.verb != Verb::Merge && !needs_session(draft)).then_some(())?;
+    // Leaves resolve the names of a plan in one database.
+    let is_local = TableName::decode(&def.name).database.is_none();
+    (is_supported && is_local && draft.verb != Verb::Merge && !needs_session(draft)).then_some(())?;
     let (source, counts) = match (&clause.kind, source) {
         (WriteKind::Upsert(_), Source::Literals(_) | Source::Query(_)) if def.reference || !def.shard_key.is_empty() => {
             (None, WriteCounts { proposed: 1, inserted: 1, ..none })
