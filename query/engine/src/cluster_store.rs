@@ -261,7 +261,7 @@ pub trait ClusterStore {
         self.is_forwarded() || self.auth_context().is_some_and(|auth| auth.may(Privilege::Cluster, &Scope::Everywhere))
     }
 
-    /// Records the internal names of the session's temporary tables in this database. The session has every privilege on them.
+    /// Records the internal names of the session's temporary tables, qualified if in another database. The session has every privilege on them.
     fn set_temporary_tables(&self, tables: Vec<String>) {
         if let Some(auth) = self.auth_context() {
             auth.principal.set_temporary_tables(auth.database, tables);

@@ -101,8 +101,14 @@ impl Principal {
         details.roles.keys().filter(|role| self.is_forwarded() || active.contains(*role)).collect()
     }
 
+    /// Unqualified names are those of `database`.
     pub(crate) fn set_temporary_tables(&self, database: &str, tables: Vec<String>) {
-        self.temporary.lock().insert(database.to_owned(), tables);
+        let mut all = BTreeMap::from([(database.to_owned(), vec![])]);
+        for name in tables {
+            let (database, table) = TableName::decode(&name).resolve(database);
+            all.entry(database.to_owned()).or_default().push(table.to_owned());
+        }
+        self.temporary.lock().extend(all);
     }
 
     /// Whether the scope is a temporary table of the session, on which it has every privilege.

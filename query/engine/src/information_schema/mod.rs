@@ -21,6 +21,7 @@ mod results;
 mod routines;
 pub(crate) mod row_policies;
 mod settings;
+mod singlestore;
 mod streamed;
 mod tables;
 mod ttl;
@@ -61,6 +62,7 @@ type Definition = (&'static str, &'static str, fn(&Source<'_>) -> Rows);
 
 /// All tables, by name.
 const TABLES: &[Definition] = &[
+    ("AGGREGATE_FUNCTIONS", singlestore::AGGREGATE_FUNCTIONS, nothing),
     ("APPLICABLE_ROLES", privileges::APPLICABLE_ROLES, privileges::applicable_roles),
     ("CHARACTER_SETS", "CHARACTER_SET_NAME DEFAULT_COLLATE_NAME DESCRIPTION #MAXLEN", fixed::character_sets),
     ("CHECK_CONSTRAINTS", "CONSTRAINT_CATALOG CONSTRAINT_SCHEMA CONSTRAINT_NAME CHECK_CLAUSE", keys::checks),
@@ -70,6 +72,8 @@ const TABLES: &[Definition] = &[
     ("COLUMNS", columns::COLUMNS, columns::columns),
     ("COLUMN_PRIVILEGES", privileges::OF_COLUMNS, privileges::of_columns),
     ("COLUMN_STATISTICS", "SCHEMA_NAME TABLE_NAME COLUMN_NAME HISTOGRAM", nothing),
+    ("DISTRIBUTED_DATABASES", "DATABASE_NAME", singlestore::distributed_databases),
+    ("DISTRIBUTED_DATABASES_ON_SITES", "DATABASE_NAME", nothing),
     ("ENABLED_ROLES", "ROLE_NAME ROLE_HOST IS_DEFAULT IS_MANDATORY", privileges::enabled_roles),
     ("ENGINES", "ENGINE SUPPORT COMMENT TRANSACTIONS XA SAVEPOINTS", fixed::engines),
     ("EVENTS", fixed::EVENTS, nothing),
@@ -160,15 +164,20 @@ impl Source<'_> {
         names.into_iter().map(|name| Ok((name.clone(), self.view.store.in_database(&name)?))).collect()
     }
 
+    /// The temporary table that SHOW COLUMNS or SHOW INDEX names, and its internal name. It hides any table or view of that name.
+    fn shown_temporary_table(&self) -> Option<(&str, String)> {
+        let name = self.view.show?.table.as_deref()?;
+        Some((name, self.view.hidden(name)?))
+    }
+
     /// The tables that the user may see.
     fn tables(&self) -> Result<Vec<Listed>> {
-        // SHOW COLUMNS and SHOW INDEX describe temporary tables too.
-        if let Some(name) = self.view.show.and_then(|show| show.table.as_deref())
-            && let Some(def) = self.view.hidden(name).and_then(|hidden| self.view.store.table(&hidden))
-        {
-            let database = self.view.store.database_name().to_owned();
-            let def = Arc::new(TableDef { name: TableName::decode(name).table.to_owned(), ..TableDef::clone(&def) });
-            return Ok(vec![Listed { store: self.view.store.in_database(&database)?, database, def }]);
+        if let Some((name, hidden)) = self.shown_temporary_table() {
+            let (database, name) = TableName::decode(name).resolve(self.view.store.database_name());
+            let store = self.view.store.in_database(database)?;
+            let def = crate::store::existing(&*store, TableName::decode(&hidden).table)?;
+            let def = Arc::new(TableDef { name: name.to_owned(), ..TableDef::clone(&def) });
+            return Ok(vec![Listed { database: database.to_owned(), store, def }]);
         }
         let mut all = vec![];
         for (database, store) in self.databases()? {
@@ -196,6 +205,9 @@ impl Source<'_> {
     /// The views that the user may see: database, name and text.
     fn views(&self) -> Result<Vec<(String, String, String)>> {
         let mut all = vec![];
+        if self.shown_temporary_table().is_some() {
+            return Ok(all);
+        }
         for (database, store) in self.databases()? {
             let mut views = store.views();
             views.retain(|(name, _)| self.may_want(name) && is_listed(&*store, name));
@@ -233,8 +245,8 @@ fn typed(columns: &'static str) -> impl Iterator<Item = (&'static str, DataType)
         b'~' => (&name[1..], DataType::Float64),
         b'@' => (&name[1..], DataType::Timestamp),
         b'%' => (&name[1..], DataType::Binary),
-        // ODBC drivers compare it with lowercase strings.
-        _ if name == "COLUMN_KEY" => (name, DataType::Collated(Collation::NOCASE)),
+        // ODBC and JDBC drivers compare these with strings in another case.
+        _ if matches!(name, "COLUMN_KEY" | "IS_NULLABLE" | "DTD_IDENTIFIER") => (name, DataType::Collated(Collation::NOCASE)),
         _ => (name, DataType::Utf8),
     })
 }

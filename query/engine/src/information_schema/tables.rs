@@ -9,7 +9,7 @@ use crate::information_schema::next_value::next_auto_increment;
 
 pub(super) const TABLES: &str = "TABLE_CATALOG TABLE_SCHEMA TABLE_NAME TABLE_TYPE ENGINE #VERSION ROW_FORMAT #TABLE_ROWS \
     #AVG_ROW_LENGTH #DATA_LENGTH #MAX_DATA_LENGTH #INDEX_LENGTH #DATA_FREE #AUTO_INCREMENT CREATE_TIME UPDATE_TIME CHECK_TIME \
-    TABLE_COLLATION #CHECKSUM CREATE_OPTIONS TABLE_COMMENT";
+    TABLE_COLLATION #CHECKSUM CREATE_OPTIONS TABLE_COMMENT STORAGE_TYPE #FLAGS";
 pub(super) const VIEWS: &str = "TABLE_CATALOG TABLE_SCHEMA TABLE_NAME VIEW_DEFINITION CHECK_OPTION IS_UPDATABLE DEFINER \
     SECURITY_TYPE CHARACTER_SET_CLIENT COLLATION_CONNECTION";
 pub(super) const PARTITIONS: &str = "TABLE_CATALOG TABLE_SCHEMA TABLE_NAME PARTITION_NAME SUBPARTITION_NAME \
@@ -61,7 +61,7 @@ pub(super) fn tables(source: &Source<'_>) -> Rows {
     for (name, ..) in SYSTEM {
         let mut row = texts([CATALOG, NAME, name, "SYSTEM VIEW", "MEMORY"]).to_vec();
         row.extend([number(10), text("Fixed")].into_iter().chain(sizes(0, 0)));
-        row.extend([null(), null(), null(), null(), text(COLLATION), null(), text(""), text("")]);
+        row.extend([null(), null(), null(), null(), text(COLLATION), null(), text(""), text(""), null(), number(0)]);
         all.push(row);
     }
     for table in source.tables_with_statistics()? {
@@ -79,13 +79,15 @@ pub(super) fn tables(source: &Source<'_>) -> Rows {
             null(),
             text(options),
             text(declared.comment.as_str()),
+            text(ENGINE.to_uppercase()),
+            number(0),
         ]);
         all.push(row);
     }
     for (database, name, _) in source.views()? {
         let mut row = texts([CATALOG, &database, &name, "VIEW"]).to_vec();
         row.extend(std::iter::repeat_with(null).take(16));
-        row.push(text("VIEW"));
+        row.extend([text("VIEW"), null(), number(0)]);
         all.push(row);
     }
     Ok(all)

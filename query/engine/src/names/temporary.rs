@@ -123,6 +123,15 @@ impl Temporary {
         all_of(&self.tables.lock(), database)
     }
 
+    /// The names by which the store of a database knows the tables of all databases.
+    pub fn internal_names(&self, database: &str) -> Vec<String> {
+        self.tables
+            .lock()
+            .iter()
+            .map(|((of, _), hidden)| if of == database { hidden.clone() } else { qualified(of, hidden) })
+            .collect()
+    }
+
     /// Names of the views on a database.
     pub fn view_names(&self, database: &str) -> impl Iterator<Item = String> {
         all_of(&self.views.lock(), database).into_iter().map(|(name, _)| name)

@@ -141,7 +141,8 @@ pub(crate) fn run(queries: &Queries, show: &Show, cancel: &CancelToken, progress
             return out.send(text_table(&["Replica_IO_State", "Source_Host", "Source_User", "Source_Port"], &[])?);
         }
         (Shown::TemporaryTables, _) => {
-            let names = queries.names().temporary.names(queries.store().database_name()).into_iter();
+            let (database, _) = conditions(queries, show, "")?;
+            let names = queries.names().temporary.names(&database).into_iter();
             let rows: Vec<[String; 2]> = names.map(|(name, _)| [name, "TEMPORARY".to_owned()]).collect();
             return out.send(text_table(&["Tables", "Table_type"], &rows)?);
         }

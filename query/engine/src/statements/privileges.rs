@@ -17,7 +17,7 @@ impl Queries {
             return self.transactions().with_fresh_catalog(|| check(statement));
         }
         let database = self.store().database_name();
-        cluster.set_temporary_tables(self.names().temporary.names(database).into_iter().map(|(_, internal)| internal).collect());
+        cluster.set_temporary_tables(self.names().temporary.internal_names(database));
         let mut resolved = statement.clone();
         for name in resolved_at_execution(&mut resolved) {
             if let Some(internal) = self.names().sources().name(database, name) {

@@ -15,6 +15,7 @@
 //! | `from_first` | `FROM t WHERE ...`, `TABLE t ORDER BY ...` | The parser ends the query after the table |
 //! | `json_keys` | `a::$b`, `a::%b`, `a#>b`, `a@>b` | The tokenizer splits them wrongly, and `$b` would count as a parameter |
 //! | `locks` | `FOR UPDATE OF a, b`, `FOR NO KEY UPDATE`, `LOCK IN SHARE MODE` | Locking clauses have no hook |
+//! | `ordered_operands` | `SELECT ... ORDER BY a UNION ...` | The parser ends the query after ORDER BY |
 //! | `pivots`, `summaries` | `PIVOT t ON ...`, `SUMMARIZE t` | They can be subqueries, which have no hook |
 //! | `respelled` | `AS [NOT] MATERIALIZED` | The parser accepts it for its own PostgreSQL dialect only |
 //! | `respelled` | `a ? 'key'` | Parameters are counted and replaced before parsing |
@@ -32,6 +33,7 @@ pub(crate) mod exclusions;
 pub(crate) mod from_first;
 mod json_keys;
 pub(crate) mod locks;
+mod ordered_operands;
 pub(crate) mod pivots;
 mod positions;
 pub(crate) mod respelled;
@@ -59,7 +61,7 @@ fn after_lexing(tokens: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
 
 /// The rewriters whose result only the parser sees.
 pub(crate) fn before_parsing(tokens: &[TokenWithSpan]) -> Vec<TokenWithSpan> {
-    locks::normalized(exclusions::as_keys(soft_keywords::as_names(tokens.to_vec())))
+    ordered_operands::parenthesized(locks::normalized(exclusions::as_keys(soft_keywords::as_names(tokens.to_vec()))))
 }
 
 /// The tokens of a text in Stoa's dialect, white space and comments left out.

@@ -154,6 +154,7 @@ pub(super) static VARIABLES: &[(&str, &str, Form, Effect)] = &[
     ("strict_alter_algorithm", "OFF", Switch, Works),
     ("super_read_only", "OFF", Switch, Fixed),
     ("system_time_zone", "UTC", Text, Fixed),
+    ("table_name_case_sensitivity", "OFF", Switch, Fixed),
     ("terminology_use_previous", "NONE", Text, Ignored),
     ("time_zone", "SYSTEM", Text, Works),
     ("timestamp", "0", Seconds, Works),
