@@ -122,13 +122,20 @@ install_arm() {
 install_arm_full() { install_arm; }
 
 # dbt needs another version of a driver, so it has its own environment.
+have_dbt() { pip_install "$tools/dbt" dbt-core==1.10.23 dbt-singlestore==1.10.1; }
+
 install_mysql() {
     have pkg-config pkg-config && have mariadb_config libmariadb-dev && unpack libmariadb-java &&
         pip_install "$tools/main" "${drivers[@]}" mysqlclient==2.3.2 mysql-connector-python==26.10.0 SQLAlchemy==2.1.10 \
             singlestoredb==1.18.1 sqlalchemy-singlestoredb==1.2.1 &&
         npm_install "$tools/js" mysql2@3.27.0 mariadb@3.5.5 &&
-        pip_install "$tools/dbt" dbt-core==1.10.23 dbt-singlestore==1.10.1
+        have_dbt
 }
+
+java_tools() { PYTHONPATH=ci/pipelines/tests "$tools/java/bin/python" -B ci/mysql/java_tools.py "$@"; }
+
+install_java_tools() { have javac default-jdk-headless && have mvn maven && pip_install "$tools/java" PyMySQL==1.2.4 && java_tools; }
+install_transformations() { have_dbt && pip_install "$tools/sqlmesh" sqlmesh==0.236.4 PyMySQL==1.2.4 cryptography; }
 
 install_differential() {
     have mariadb-install-db mariadb-server-core && have mariadb-dump mariadb-client && pip_install "$tools/migration" PyMySQL==1.2.4

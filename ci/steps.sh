@@ -105,6 +105,9 @@ step_mysql() {
 step_differential() { "$tools/migration/bin/python" ci/mysql/differential.py "$stoa"; }
 step_migration() { "$tools/migration/bin/python" ci/mysql/run.py --stoa "$stoa" --tools "$tools" "$@"; }
 
+step_java_tools() { java_tools "$stoa"; }
+step_transformations() { PATH="$PATH:$tools/dbt/bin" "$tools/sqlmesh/bin/python" -B ci/mysql/transformations.py "$stoa"; }
+
 step_migration_full() {
     if sample sakila && sample world; then step_migration --full; else unavailable "MySQL's sample databases" && step_migration; fi
 }

@@ -106,3 +106,14 @@ def cluster(binary: str, compatibility: bool = True) -> Iterator[tuple[Server, S
         second, address = start_node(stack, coordinator, 2)
         first.sql(f"ADD AGGREGATOR '{address}'")
         yield first, at(second)
+
+
+def deployments(binary: str) -> Iterator[Server]:
+    """A server, and then the follower coordinator of a cluster. Other users can be created on both."""
+    with stoa(binary) as server:
+        print("server", flush=True)
+        yield server
+    with cluster(binary) as (_, follower):
+        print("cluster", flush=True)
+        follower.sql("CREATE USER root")
+        yield follower
