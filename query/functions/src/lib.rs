@@ -31,6 +31,7 @@ mod nested;
 mod number;
 mod numbered;
 mod operator;
+mod packed_floats;
 mod parse;
 mod pattern;
 mod ranges;

@@ -8,7 +8,7 @@ use stoa_plan::functions::OperatorFunction;
 use stoa_plan::types::decimal_average;
 
 use crate::arguments::Arguments;
-use crate::{Result, Zone, digits, hash, json, keys, numbered, ranges, refused_for, text, time, zone};
+use crate::{Result, Zone, digits, hash, json, keys, numbered, packed_floats, ranges, refused_for, text, time, zone};
 
 /// The error of a scalar subquery with more than one row.
 pub const SEVERAL_ROWS: &str = "more than one row returned by a subquery used as an expression";
@@ -62,7 +62,9 @@ pub(crate) fn evaluate(function: OperatorFunction, arguments: &Arguments<'_>) ->
         OperatorFunction::ZippedRows => json::zipped(arguments, true),
         OperatorFunction::SeriesArray => json::series(arguments),
         OperatorFunction::SortKey => keys::to_bytes(&expanded()?[0], keys::encode),
+        OperatorFunction::ToBytes if arguments.len() > 1 => packed_floats::pack(&expanded()?[0]),
         OperatorFunction::ToBytes => keys::to_bytes(&expanded()?[0], keys::serialize),
+        OperatorFunction::FromBytes if arguments.len() > 2 => packed_floats::unpack(&expanded()?[1]),
         OperatorFunction::FromBytes => keys::from_bytes(arguments.array(0), &expanded()?[1]),
         OperatorFunction::RangeKey => ranges::key(arguments),
         OperatorFunction::RangeBounds => ranges::bounds(arguments),

@@ -43,8 +43,8 @@ fn call_needs_level_2(function: Function, args: &[Expr]) -> bool {
     match function {
         Function::Operator(O::CollationKey | O::CollationFold) => args.len() > 2 || may_have(Collation::is_version_2_in),
         Function::Operator(O::LabelNumber | O::NumberLabel) => may_have(Collation::is_version_2_in),
-        Function::Operator(O::CutText) => args.len() > 2,
-        Function::Text(TextFunction::Upper | TextFunction::Lower) => args.len() > 1,
+        Function::Operator(O::CutText | O::FromBytes) => args.len() > 2,
+        Function::Operator(O::ToBytes) | Function::Text(TextFunction::Upper | TextFunction::Lower) => args.len() > 1,
         Function::Hash(HashFunction::Encode | HashFunction::Decode) => may_have(|format| !matches!(format, "hex" | "base64")),
         Function::Time(
             T::Strptime

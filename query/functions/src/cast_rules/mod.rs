@@ -15,6 +15,7 @@ pub mod labels;
 pub mod mysql;
 pub mod nodes;
 mod plain;
+pub mod vectors;
 
 pub use arrays::Misfit;
 

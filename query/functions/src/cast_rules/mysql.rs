@@ -8,7 +8,7 @@ use stoa_plan::{DataType, Expr, Literal, Value};
 
 use super::assignment::{WHOLE, if_equal};
 use super::nodes::{call, folded, integer, is_temporal, is_text, null, plain_text, string};
-use super::{CastDialect, CastRules, labels};
+use super::{CastDialect, CastRules, labels, vectors};
 use crate::Result;
 use crate::mysql_time::rules;
 
@@ -53,6 +53,8 @@ impl CastRules {
         let from = value.data_type();
         let value = match from {
             _ if labels::converts(from, ty) => value,
+            DataType::Vector(_) if ty == DataType::Binary => vectors::packed(value),
+            DataType::Binary if let DataType::Vector(dimensions) = ty => self.unpacked_for(value, dimensions.into(), safe)?,
             DataType::Bool if is_text(ty) || ty == DataType::Binary => {
                 self.cast(self.cast(value, DataType::Int64, false)?, DataType::Utf8, false)?
             }

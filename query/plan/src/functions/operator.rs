@@ -48,10 +48,10 @@ family! {
             "The numbers of a series as an array; with `closed` the last one is among them.";
         SortKey "sort key" (value: Any) -> Gives::BINARY, [],
             "Bytes that compare as a nested value does. All nodes compute the same bytes.";
-        ToBytes "to bytes" (value: Any) -> Gives::BINARY, [],
-            "A nested value as bytes, without loss.";
-        FromBytes "from bytes" (like: Any, bytes: Bytes) -> Gives::First, [own_nulls],
-            "Decodes a nested value of the first argument's type.";
+        ToBytes "to bytes" (value: Any; packed: Integer) -> Gives::BINARY, [],
+            "A nested value as bytes, without loss. With `packed`, a vector as little-endian floats.";
+        FromBytes "from bytes" (like: Any, bytes: Bytes; packed: Integer) -> Gives::First, [own_nulls, fallible],
+            "Decodes a nested value of the first argument's type. With `packed`, a list of little-endian floats.";
         KeyHash "key hash" (key: Any, place: Integer) -> Gives::INT, [own_nulls],
             "A hash of a group key, another one for each place among the keys. All nodes give the same.";
         RangeKey "range key" (directions: Text, key: Value) -> Gives::BINARY, [repeats, own_nulls],

@@ -55,6 +55,7 @@ fn function_may_fail(function: Function, args: &[Expr]) -> bool {
     // These accept any value in one argument; only the others (a unit, a pattern, a path) can be invalid.
     let unchecked = match function {
         Function::Condition(_) => return false,
+        Function::Operator(OperatorFunction::FromBytes) => return args.len() > 2,
         Function::Number(NumberFunction::Abs | NumberFunction::Round)
             if args.first().is_some_and(|value| value.data_type() == DataType::Float64) =>
         {

@@ -82,6 +82,8 @@ impl Conversions<'_> {
         }
         let value = if is_mysql { numbered::assigned(super::mysql::checked_for_table(self, value), ty) } else { value };
         match ty {
+            // The stored expressions of earlier releases keep the text of a vector.
+            DataType::Binary if self.columns.has_legacy_rules && matches!(from, DataType::Vector(_)) => cast_as(value, ty, safe),
             DataType::Binary if from.is_numeric() => Ok(self.as_shown(value)),
             _ if ty.is_json() && from != ty => self.as_member(json::with_array_literal(value, ty)),
             _ if is_text(ty) && self.text_differs_from_json(from) => self.text(value),

@@ -1,5 +1,6 @@
 //! Adapts the arguments of nested functions to each other, and decides whether they have a native overload.
 
+use stoa_functions::internal::vectors::unpacked;
 use stoa_plan::functions::{NestedFunction, Takes, common_type};
 use stoa_plan::{DataType, Expr};
 
@@ -51,6 +52,14 @@ pub(super) fn with_array_literals(function: NestedFunction, args: Vec<Expr>) -> 
         _ => arg,
     };
     classes(function).zip(args).map(read).collect()
+}
+
+/// Reads a BLOB in the place of a vector as packed floats.
+pub(super) fn with_unpacked_vectors(function: NestedFunction, args: Vec<Expr>) -> Vec<Expr> {
+    let read = |(takes, arg): (Takes, Expr)| {
+        if (takes, arg.data_type()) == (Takes::Vector, DataType::Binary) { unpacked(arg) } else { arg }
+    };
+    if classes(function).next() == Some(Takes::Vector) { classes(function).zip(args).map(read).collect() } else { args }
 }
 
 impl Conversions<'_> {

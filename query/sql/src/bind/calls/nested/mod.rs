@@ -20,6 +20,7 @@ impl Functions<'_, '_> {
     /// A call with bound arguments.
     pub(super) fn nested_call(&mut self, function: NestedFunction, args: Vec<Expr>) -> Result<Expr, SqlError> {
         let args = coercion::with_array_literals(function, args.into_iter().map(unmarked).collect());
+        let args = coercion::with_unpacked_vectors(function, args);
         if let Some(value) = searches::by_position(self, function, &args)? {
             return Ok(value);
         }

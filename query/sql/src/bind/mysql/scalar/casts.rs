@@ -17,7 +17,8 @@ impl Conversions<'_> {
             return Ok(value);
         }
         if !ty.is_numeric() {
-            return if ty == DataType::Binary { self.string_operand(value) } else { Ok(value) };
+            let is_packed = matches!(value.data_type(), DataType::Vector(_)) && !self.columns.has_legacy_rules;
+            return if ty == DataType::Binary && !is_packed { self.string_operand(value) } else { Ok(value) };
         }
         let is_strict = ty == DataType::Float32 && is_float(value.data_type())
             || self.settings.changes && ty.is_integer() && value.data_type().is_json();
