@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use arrow::array::ArrayRef;
 use stoa_columnstore::{AlterTable, Computed, TableDef};
+use stoa_error::Cause;
 use stoa_files::internal::is_year;
 use stoa_plan::internal::has_volatile_calls;
 use stoa_plan::names::{TableName, without_tags};
@@ -51,6 +52,24 @@ pub(crate) fn row_query(def: &TableDef) -> RowQuery {
 
 pub(crate) fn is_generated(def: &TableDef, ordinal: usize) -> bool {
     matches!(def.computed(ordinal), Some(Computed::Generated(_)))
+}
+
+/// Whether the expression of a generated column reads other generated columns. If it does not, they are left out of its scope, and so out
+/// of a reference to the whole row.
+fn reads_generated(def: &TableDef, text: &str) -> bool {
+    let given = scope(def, |at| (!is_generated(def, at)).then_some(at));
+    !bind(def, &SessionNames::default(), RowValue::Expression(text.to_owned(), given)).is_ok_and(|(_, immutable)| immutable)
+}
+
+/// The columns that the expression of a generated column can read: the given ones, and the generated ones before it.
+pub(crate) fn generation_scope(
+    def: &TableDef,
+    ordinal: usize,
+    text: &str,
+    slot: impl Fn(usize) -> Option<usize>,
+) -> Arc<RowScope> {
+    let is_chained = (0..ordinal).any(|at| is_generated(def, at)) && reads_generated(def, text);
+    scope(def, |at| slot(at).filter(|_| !is_generated(def, at) || is_chained && at < ordinal))
 }
 
 /// A default expression, which reads no columns. It has the rules of queries, as where a statement says DEFAULT.
@@ -104,8 +123,7 @@ pub(crate) fn check(queries: &Queries, def: &TableDef) -> Result<()> {
         Ok((_, immutable)) => Ok(immutable),
         Err(error) => Err(Error::Known(error.cause(), format!("table '{}', {what}: {error}", def.name))),
     };
-    // Generated columns do not read each other.
-    let (all, given) = (scope(def, Some), scope(def, |ordinal| (!is_generated(def, ordinal)).then_some(ordinal)));
+    let all = scope(def, Some);
     for (ordinal, column) in def.columns.iter().enumerate() {
         match def.computed(ordinal) {
             Some(Computed::Default(text)) => {
@@ -113,9 +131,23 @@ pub(crate) fn check(queries: &Queries, def: &TableDef) -> Result<()> {
             }
             Some(Computed::Generated(text)) => {
                 let what = format!("generated column '{}'", column.name);
-                if !is_immutable(&what, assigned(text, &given, column.logical_type()))? {
-                    let why = "its expression must be immutable";
-                    return Err(Error::Invalid(format!("table '{}', {what}: {why}", def.name)));
+                let invalid = |why: &str| format!("table '{}', {what}: {why}", def.name);
+                let value = |scope: &Arc<RowScope>| assigned(text, scope, column.logical_type());
+                let visible = generation_scope(def, ordinal, text, Some);
+                match is_immutable(&what, value(&visible)) {
+                    Ok(true) => {}
+                    Ok(false) => return Err(Error::Invalid(invalid("its expression must be immutable"))),
+                    Err(error) if error.cause() == Cause::NoColumn && bind(def, &names, value(&all)).is_ok() => {
+                        return Err(Error::Invalid(invalid("it can read only the generated columns that precede it")));
+                    }
+                    Err(error) => return Err(error),
+                }
+                // An older coordinator could not write to the table.
+                if queries.store().deployment().lacks_collation_weights()
+                    && visible.columns.iter().any(|(_, at)| is_generated(def, *at))
+                {
+                    let why = invalid("it cannot read another generated column until all nodes are upgraded");
+                    return Err(Error::Known(Cause::NotSupported, why));
                 }
             }
             Some(Computed::Numbered { .. }) | None => {}

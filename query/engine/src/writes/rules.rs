@@ -1,4 +1,4 @@
-//! The rules of a table for a new row: first its computed defaults, then its generated columns, then its CHECK constraints.
+//! The rules of a table for a new row: first its computed defaults, then its generated columns in order, then its CHECK constraints.
 //!
 //! Statements and streams bind them as one program. A pipeline binds each value apart, because its reader names the column of any error.
 
@@ -10,7 +10,7 @@ use stoa_sql::{Catalog, RowQuery, RowSelection, RowValue, TableColumn, TableInfo
 use crate::Result;
 use crate::names::view::table_info;
 use crate::statements::Queries;
-use crate::statements::expressions::{self, is_generated};
+use crate::statements::expressions;
 
 /// Adds the value of the column with an ordinal, or else a condition, and returns its slot.
 pub(crate) type AddValue<'a> = dyn FnMut(Option<usize>, RowValue) -> Result<usize> + 'a;
@@ -38,10 +38,10 @@ pub(crate) fn complete(def: &TableDef, mut slots: Vec<Option<usize>>, add: &mut 
     for (ordinal, slot) in slots.iter_mut().enumerate().filter(|(_, slot)| slot.is_none()) {
         *slot = computed_default(def, ordinal).map(|value| add(Some(ordinal), value)).transpose()?;
     }
-    let given = expressions::scope(def, |ordinal| slots[ordinal].filter(|_| !is_generated(def, ordinal)));
     for (ordinal, column) in def.columns.iter().enumerate() {
         if let Some(Computed::Generated(text)) = def.computed(ordinal) {
-            slots[ordinal] = Some(add(Some(ordinal), expressions::assigned(text, &given, column.logical_type()))?);
+            let visible = expressions::generation_scope(def, ordinal, text, |at| slots[at]);
+            slots[ordinal] = Some(add(Some(ordinal), expressions::assigned(text, &visible, column.logical_type()))?);
         }
     }
     let all = expressions::scope(def, |ordinal| slots[ordinal]);

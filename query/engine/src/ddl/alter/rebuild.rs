@@ -212,16 +212,15 @@ fn check_count(table: &TableDef, found: u64, expected: u64) -> Result<()> {
 
 /// The staged definition with only the rules that existing rows do not satisfy yet.
 fn pending_rules(writes: &Writes, draft: &Draft<'_>, staged: &TableDef) -> Result<TableDef> {
-    let converts = draft.columns.iter().any(Source::is_converted);
+    let may_differ = draft.regenerates || draft.columns.iter().any(Source::is_converted);
     let changes = |ordinal: usize| draft.columns[ordinal].is_converted() || draft.columns[ordinal].computed;
     let mut pending = expressions::zones::affected_rules(staged, changes, |name| draft.new_checks.iter().any(|new| new == name));
     // A leaf expects one condition for each constraint of the staged table.
     for check in pending.checks.iter_mut().filter(|check| !draft.new_checks.contains(&check.name)) {
-        let may_fail = converts || draft.regenerates;
-        check.condition = if may_fail { condition_to_recheck(writes, draft, &check.condition)? } else { "TRUE".to_owned() };
+        check.condition = if may_differ { condition_to_recheck(writes, draft, &check.condition)? } else { "TRUE".to_owned() };
     }
     let is_kept =
-        |ordinal: &usize| !(draft.columns[*ordinal].computed || converts && expressions::is_generated(staged, *ordinal));
+        |ordinal: &usize| !(draft.columns[*ordinal].computed || may_differ && expressions::is_generated(staged, *ordinal));
     Ok((0..draft.columns.len()).filter(is_kept).fold(pending, |pending, ordinal| pending.with_computed(ordinal, None)))
 }
 

@@ -87,23 +87,23 @@ impl<'a> Expression<'a> {
     }
 }
 
-/// The rules for existing rows of which some columns change. A generated column that reads none of these keeps its value, which
-/// another zone or release may have computed. Such a constraint is left out if it follows the zone of the session.
+/// The rules for existing rows of which some columns change. A generated column that reads none of these, even through others,
+/// keeps its value, which another zone or release may have computed. Such a constraint is left out if it follows the zone of the session.
 /// `is_new` tells the constraints that the rows have yet to pass.
 pub(crate) fn affected_rules(def: &TableDef, changes: impl Fn(usize) -> bool, is_new: impl Fn(&str) -> bool) -> TableDef {
-    let (mut rules, mut affected) = (def.clone(), vec![]);
+    let (mut rules, mut affected) = (def.clone(), Vec::from_iter((0..def.columns.len()).map(&changes)));
     for ordinal in (0..def.columns.len()).filter(|ordinal| !changes(*ordinal)) {
         let Some(own) = Expression::of_column(def, ordinal).filter(|_| is_generated(def, ordinal)) else { continue };
-        if own.is_independent_of(&changes) {
+        if own.is_independent_of(&|at| affected[at]) {
             rules = rules.with_computed(ordinal, None);
         } else {
-            affected.push(ordinal);
+            affected[ordinal] = true;
         }
     }
     for (at, check) in rules.checks.iter_mut().enumerate().filter(|(_, check)| !is_new(&check.name)) {
         let own = Expression::of_check(def, at);
         // A constraint on the time or the user of a write applies to each one.
-        if own.follows_session() && own.is_immutable() && own.is_independent_of(&|at| changes(at) || affected.contains(&at)) {
+        if own.follows_session() && own.is_immutable() && own.is_independent_of(&|at| affected[at]) {
             "TRUE".clone_into(&mut check.condition);
         }
     }
