@@ -36,7 +36,11 @@ fn of_detail(code: ErrorCode, message: &str) -> Option<String> {
     let ErrorDetail { place, problem } =
         if code == ErrorCode::DuplicateKey { ErrorDetail::parse_duplicate(message)? } else { ErrorDetail::parse(message)? };
     Some(match (code, problem) {
-        (_, Problem::DuplicateKey { key, values }) => format!("Duplicate entry '{values}' for key '{key}' ({place})"),
+        (_, Problem::DuplicateKey { key, values }) => {
+            // ORMs take the end of the message for the name of the key. Only a load needs to say where its record is.
+            let is_load = !place.context.is_empty() || place.row.is_some_and(|row| row.unit == "line");
+            format!("Duplicate entry '{values}' for key '{key}'{}", if is_load { format!(" ({place})") } else { String::new() })
+        }
         (ErrorCode::IndexExists, Problem::Exists(_, name)) => format!("Duplicate key name '{name}': {message}"),
         (ErrorCode::UnknownIndex, Problem::Missing(_, name)) => format!("Can't DROP '{name}'; check that column/key exists"),
         // A context can name the column of the statement, which takes precedence.
@@ -90,7 +94,9 @@ mod tests {
     #[test]
     fn messages_of_the_previous_release_get_the_phrases() {
         let duplicate = mysql_message(ErrorCode::DuplicateKey, "table 't', row 2: there is a row with PRIMARY (7) already", "d");
-        assert_eq!(duplicate, "Duplicate entry '7' for key 'PRIMARY' (table 't', row 2)");
+        assert_eq!(duplicate, "Duplicate entry '7' for key 'PRIMARY'");
+        let loaded = mysql_message(ErrorCode::DuplicateKey, "table 't', line 2: duplicate key PRIMARY (7) already exists", "d");
+        assert_eq!(loaded, "Duplicate entry '7' for key 'PRIMARY' (table 't', line 2)");
         assert!(mysql_message(ErrorCode::NoSuchTable, "there is no table 't'", "d").starts_with("Table 'd.t' doesn't exist"));
     }
 

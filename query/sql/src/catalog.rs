@@ -82,6 +82,11 @@ pub trait Catalog: Send + Sync {
     fn readable_columns(&self, _table: &str) -> Option<Vec<String>> {
         None
     }
+    /// Whether results spell the columns of a system table as it declares them, also in the MySQL dialect.
+    #[doc(hidden)]
+    fn has_fixed_names(&self, _table: &str) -> bool {
+        false
+    }
     /// The value of `current_role()`.
     #[doc(hidden)]
     fn current_role(&self) -> String {

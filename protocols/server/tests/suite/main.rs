@@ -11,6 +11,7 @@ mod dumps;
 mod error_phrases;
 mod hostile;
 mod metadata;
+mod orms;
 mod queries;
 mod rows;
 mod session_functions;

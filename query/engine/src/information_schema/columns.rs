@@ -51,7 +51,7 @@ pub(super) fn columns(source: &Source<'_>) -> Rows {
                 place,
                 at as u64 + 1,
                 column.column_type(),
-                &of_table(&table.def, at, super::keys::column_key(&keys, &column.name))?,
+                &of_table(&table.def, at, super::keys::column_key(&keys, &column.name), source.view.shows_default_generated)?,
             ));
         }
     }
@@ -67,28 +67,53 @@ pub(super) fn columns(source: &Source<'_>) -> Rows {
     Ok(all)
 }
 
-fn of_table<'d>(def: &'d TableDef, at: usize, key: &'static str) -> Result<Column<'d>> {
+fn of_table<'d>(def: &'d TableDef, at: usize, key: &'static str, marks_defaults: bool) -> Result<Column<'d>> {
     let column = &def.columns[at];
-    let default = super::create::default_text(def, at)?;
     let (default, extra, generation) = match def.computed(at) {
-        Some(Computed::Numbered { .. }) => (None, "auto_increment", String::new()),
-        Some(Computed::Generated(expression)) => (None, "STORED GENERATED", stoa_sql::in_backquotes(expression, true)),
-        Some(Computed::Default(_)) => {
-            let shown = |default: StoredSql<'_>| {
-                let now = defaults::current_timestamp(default).filter(|_| default.dialect != Dialect::Stoa);
-                now.unwrap_or_else(|| StoredSql { dialect: Dialect::Stoa, ..default }.encode())
-            };
-            (defaults::expression(def, at).map(shown).or(default), "", String::new())
+        Some(Computed::Numbered { .. }) => (None, Some("auto_increment".to_owned()), String::new()),
+        Some(Computed::Generated(expression)) => {
+            (None, Some(format!("{} GENERATED", super::create::storage(expression))), stoa_sql::in_backquotes(expression, true))
         }
-        None => (default, "", String::new()),
+        Some(Computed::Default(_)) | None => {
+            let (default, is_marked) = reported_default(def, at, marks_defaults)?;
+            (default, is_marked.then(|| "DEFAULT_GENERATED".to_owned()), String::new())
+        }
     };
-    let extra = defaults::on_update(def, at).map_or_else(|| extra.to_owned(), |now| format!("on update {now}"));
+    let extra: Vec<String> =
+        extra.into_iter().chain(defaults::on_update(def, at, false).map(|now| format!("on update {now}"))).collect();
     let comment = def.declarations().column_comment(&column.name);
-    Ok(Column { name: &column.name, nullable: column.nullable, default, key, extra, generation, comment })
+    Ok(Column { name: &column.name, nullable: column.nullable, default, key, extra: extra.join(" "), generation, comment })
+}
+
+/// `COLUMN_DEFAULT`, and whether EXTRA marks it as an expression, as that of MySQL 8 does. That is opt-in, because mydumper 0.10 takes
+/// any column whose EXTRA contains GENERATED for a generated one, and leaves it out of the dump.
+fn reported_default(def: &TableDef, at: usize, marks_defaults: bool) -> Result<(Option<String>, bool)> {
+    if let Some(default) = defaults::expression(def, at) {
+        let now = defaults::current_timestamp(default).filter(|_| default.dialect != Dialect::Stoa);
+        let text = if marks_defaults { super::create::unenclosed(default.text) } else { default.text };
+        return Ok((Some(now.unwrap_or_else(|| StoredSql { text, dialect: Dialect::Stoa, ..default }.encode())), marks_defaults));
+    }
+    let Some(text) = super::create::default_text(def, at)? else { return Ok((None, false)) };
+    let of = MySqlType::of(def.columns[at].column_type());
+    Ok(match of.name.as_str() {
+        "float" | "double" => (Some(float_text(&text, def.columns[at].declaration().scale)), false),
+        // In MySQL 8 these types have no other defaults than expressions.
+        "json" | "tinytext" | "text" | "mediumtext" | "longtext" if marks_defaults => {
+            (Some(format!("'{}'", text.replace('\'', "''").replace('\\', "\\\\"))), true)
+        }
+        _ => (Some(text), false),
+    })
+}
+
+/// A float as MySQL writes it: with at least the declared decimals, and otherwise without a zero fraction.
+fn float_text(text: &str, scale: Option<u64>) -> String {
+    let Some((whole, fraction)) = text.split_once('.').filter(|_| !text.contains('e')) else { return text.to_owned() };
+    let fraction = format!("{:0<digits$}", fraction.trim_end_matches('0'), digits = scale.unwrap_or(0).min(30) as usize);
+    if fraction.is_empty() { whole.to_owned() } else { format!("{whole}.{fraction}") }
 }
 
 fn row(source: &Source<'_>, (database, table): (&str, &str), at: u64, declared: ColumnType<'_>, column: &Column<'_>) -> Row {
-    let (ty, mut of) = (declared.logical, MySqlType::of(declared));
+    let (ty, mut of) = (declared.logical, MySqlType::reported(declared, source.view.is_mysql_8));
     if ty.is_nested() && source.view.native_types {
         (of.name, of.shown) = (ty.name(), of.declared.clone());
     }

@@ -4,11 +4,12 @@ use arrow::array::Array;
 use stoa_columnstore::{BitmapIndex, Computed, TableDef};
 use stoa_plan::{Collation, DataType};
 use stoa_sql::internal::StoredSql;
-use stoa_sql::{Zone, backquote_identifier, in_backquotes};
+use stoa_sql::{backquote_identifier, in_backquotes};
 
 use super::types::MySqlType;
 use super::{CHARACTERS, COLLATION, collation_name, create_keys, defaults};
 use crate::Result;
+use crate::names::view::View;
 
 /// The statement that makes a table; `mysql`: for a session whose strings have escapes.
 pub(crate) fn create_table(
@@ -17,9 +18,10 @@ pub(crate) fn create_table(
     next_id: Option<i64>,
     is_own: &dyn Fn(&str) -> bool,
     mysql: bool,
-    zone: Zone,
+    view: &View<'_>,
 ) -> Result<String> {
-    let mut lines = (0..def.columns.len()).map(|at| column(def, at, is_own, mysql)).collect::<Result<Vec<String>>>()?;
+    let mut lines =
+        (0..def.columns.len()).map(|at| column(def, at, is_own, mysql, view.is_mysql_8)).collect::<Result<Vec<String>>>()?;
     let columns = |key: &[u32]| {
         let names: Vec<String> = key.iter().map(|at| backquote_identifier(&def.columns[*at as usize].name)).collect();
         names.join(",")
@@ -48,7 +50,7 @@ pub(crate) fn create_table(
     let counter = next_id.filter(|next| *next > 1).map(|next| format!("AUTO_INCREMENT={next} ")).unwrap_or_default();
     let options = format!("{engine}{counter}{}", table_collation(def.collation(), mysql));
     let options = options + &create_keys::options(def, mysql);
-    let ttl = super::ttl::clause(def, zone);
+    let ttl = super::ttl::clause(def, view.zone);
     if mysql {
         own.extend(def.reference.then(|| "REFERENCE".to_owned()));
         own.extend(ttl);
@@ -76,10 +78,12 @@ pub(super) fn ours(text: &str) -> String {
 }
 
 /// The statement that makes a view.
-pub(crate) fn create_view(kind: &str, name: &str, definition: &str, mysql: bool) -> String {
+pub(crate) fn create_view(kind: &str, name: &str, definition: &str, mysql: bool, is_mysql_8: bool) -> String {
+    // drizzle-kit rejects a view without this clause.
+    let algorithm = if mysql && is_mysql_8 && kind == "VIEW" { "ALGORITHM=UNDEFINED " } else { "" };
     let view = StoredSql::decode(definition);
     let security = if view.as_invoker { "SQL SECURITY INVOKER " } else { "" };
-    format!("CREATE {security}{kind} {} AS {}", backquote_identifier(name), view_query(view, mysql))
+    format!("CREATE {algorithm}{security}{kind} {} AS {}", backquote_identifier(name), view_query(view, mysql))
 }
 
 /// The query of a view, whose security is shown separately.
@@ -87,19 +91,19 @@ pub(super) fn view_query(view: StoredSql<'_>, mysql: bool) -> String {
     in_backquotes(&StoredSql { as_invoker: false, ..view }.encode(), mysql)
 }
 
-fn column(def: &TableDef, at: usize, is_own: &dyn Fn(&str) -> bool, mysql: bool) -> Result<String> {
+fn column(def: &TableDef, at: usize, is_own: &dyn Fn(&str) -> bool, mysql: bool, is_mysql_8: bool) -> Result<String> {
     let column = &def.columns[at];
     let ty = column.logical_type();
     let own = |text: String| if mysql { ours(&text) } else { format!(" {text}") };
-    let declared = MySqlType::of(column.column_type()).declared;
-    let declared = if mysql && matches!(ty, DataType::Enum(_)) { declared.replace('\\', "\\\\") } else { declared };
+    let of = if mysql { MySqlType::reported(column.column_type(), is_mysql_8) } else { MySqlType::of(column.column_type()) };
+    let declared = if mysql && matches!(ty, DataType::Enum(_)) { of.declared.replace('\\', "\\\\") } else { of.declared.clone() };
     let mut line = format!("{} {declared}", backquote_identifier(&column.name));
     let is_string = matches!(ty, DataType::Utf8 | DataType::Collated(_)) || ty.has_numbered_labels();
     let collation =
         (is_string && ty.text_collation() != def.collation()).then(|| ty.text_collation().unwrap_or(Collation::BINARY));
     line.extend(collation.map(|own| format!(" COLLATE {}", own.reported_name())));
     if let Some(Computed::Generated(expression)) = def.computed(at) {
-        line.push_str(&format!(" GENERATED ALWAYS AS ({}) STORED", in_backquotes(expression, mysql)));
+        line.push_str(&format!(" GENERATED ALWAYS AS ({}) {}", in_backquotes(expression, mysql), storage(expression)));
     }
     if !column.nullable {
         line.push_str(" NOT NULL");
@@ -125,10 +129,10 @@ fn column(def: &TableDef, at: usize, is_own: &dyn Fn(&str) -> bool, mysql: bool)
             None => {}
         },
     }
-    line.extend(defaults::on_update(def, at).map(|now| format!(" ON UPDATE {now}")));
+    line.extend(defaults::on_update(def, at, true).map(|now| format!(" ON UPDATE {now}")));
     line.push_str(&create_keys::comment("COMMENT ", def.declarations().column_comment(&column.name), mysql));
     line.extend((def.series_timestamp() == Some(at)).then(|| own("SERIES TIMESTAMP".to_owned())));
-    line.extend(super::types::type_option(column.column_type(), mysql).map(own));
+    line.extend(super::types::type_option(column.column_type(), &of, mysql).map(own));
     line.extend(collation.filter(|own| mysql && own.is_superseded()).map(|own| ours(&format!("COLLATE {}", own.written_name()))));
     line.extend(collation.filter(|own| mysql && own.is_binary()).map(|_| ours("COLLATE `binary`")));
     line.push_str(&match column.bitmap_index {
@@ -137,6 +141,17 @@ fn column(def: &TableDef, at: usize, is_own: &dyn Fn(&str) -> bool, mysql: bool)
         BitmapIndex::None => own("WITHOUT (BITMAP INDEX)".to_owned()),
     });
     Ok(line)
+}
+
+/// How a generated column is declared. Its values are stored in either case.
+pub(super) fn storage(expression: &str) -> &'static str {
+    if StoredSql::decode(expression).is_virtual { "VIRTUAL" } else { "STORED" }
+}
+
+/// An expression without the parentheses around all of it.
+pub(super) fn unenclosed(expression: &str) -> &str {
+    let inner = expression.strip_prefix('(').and_then(|rest| rest.strip_suffix(')'));
+    inner.filter(|_| closes_at_end(expression)).unwrap_or(expression)
 }
 
 /// An expression in parentheses, unless it has some around it or is a call.

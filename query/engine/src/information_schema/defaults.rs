@@ -36,11 +36,12 @@ pub(super) fn current_timestamp(expression: StoredSql<'_>) -> Option<String> {
     ["current_timestamp", "now"].iter().any(|known| name.eq_ignore_ascii_case(known)).then(|| with_digits(digits))
 }
 
-/// What follows ON UPDATE. MySQL requires the precision of the column there.
-pub(super) fn on_update(def: &TableDef, at: usize) -> Option<String> {
+/// What follows ON UPDATE. In a statement, MySQL requires the precision of the column there, even if that was not declared.
+pub(super) fn on_update(def: &TableDef, at: usize, in_statement: bool) -> Option<String> {
     let (column, text) = (&def.columns[at], def.computed(at)?.expression()?);
     let of = MySqlType::of(column.column_type());
-    StoredSql::decode(text).on_update.then(|| with_digits(of.seconds.filter(|digits| *digits > 0 && of.declared.contains('('))))
+    let has_digits = if in_statement { of.declared.contains('(') } else { column.declaration().length.is_some() };
+    StoredSql::decode(text).on_update.then(|| with_digits(of.seconds.filter(|digits| *digits > 0 && has_digits)))
 }
 
 fn with_digits(digits: Option<u64>) -> String {

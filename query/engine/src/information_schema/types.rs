@@ -36,6 +36,27 @@ const TEXTS: [(&str, u64); 8] = [
 ];
 
 impl MySqlType {
+    /// The type as it was declared, in the spelling of the announced version. ORMs drop and add a column that is reported otherwise.
+    pub fn reported(column: ColumnType<'_>, is_mysql_8: bool) -> MySqlType {
+        let (of, parts) = (MySqlType::of(column), column.form);
+        let is_bare = || column.with_collation(None).encode() == parts.name;
+        match column.logical {
+            DataType::Timestamp if parts.is("TIMESTAMP") => with_seconds("timestamp", &parts),
+            // Without MySQL's semantics these have no limit.
+            DataType::Utf8 | DataType::Collated(_) if column.is_char() && is_bare() => named("char"),
+            DataType::Binary if parts.is("BINARY") && is_bare() => named("binary"),
+            // MySQL 8 keeps only the display widths that mean something.
+            ty if is_mysql_8 && ty.is_integer() && of.width.is_some() => {
+                let keeps_width = parts.zerofill || ty == DataType::Int8 && of.width == Some(1);
+                let unsigned = ty.to_arrow().is_unsigned_integer();
+                let shown = if keeps_width { of.shown.clone() } else { format!("{}{}", of.name, attributes(unsigned, &parts)) };
+                MySqlType { declared: shown.clone(), shown, ..of }
+            }
+            _ => of,
+        }
+    }
+
+    /// The type of MySQL that has the same values, by which drivers decode them.
     pub fn of(column: ColumnType<'_>) -> MySqlType {
         let (ty, parts) = (column.logical, column.form);
         let declared = || Some(column.encode()).filter(|declared| !declared.is_empty()).unwrap_or_else(|| ty.name());
@@ -67,10 +88,10 @@ impl MySqlType {
 }
 
 /// The column option that restores the meaning of a type in any session. Only MySQL's dialect needs to be told of Stoa's meaning.
-pub(super) fn type_option(column: ColumnType<'_>, mysql: bool) -> Option<String> {
+pub(super) fn type_option(column: ColumnType<'_>, of: &MySqlType, mysql: bool) -> Option<String> {
     let (ty, parts) = (column.logical, column.form);
-    let is_ambiguous = match MySqlType::of(column).name.as_str() {
-        "char" | "binary" | "enum" | "year" | "mediumint" => true,
+    let is_ambiguous = match of.name.as_str() {
+        "char" | "binary" | "enum" | "year" | "mediumint" | "timestamp" => true,
         "time" => parts.length.is_none(),
         "float" | "double" if parts.scale.is_some() => true,
         _ => ty == DataType::Bool || parts.zerofill && !parts.unsigned,
@@ -173,6 +194,26 @@ mod tests {
         ] {
             let found = MySqlType::of(ColumnType::decode(ty, written));
             assert_eq!((found.declared.as_str(), found.shown.as_str()), (declared, shown), "{written}");
+        }
+    }
+
+    #[test]
+    fn declared_types_are_reported_in_the_spelling_of_the_version() {
+        for (ty, written, old, new) in [
+            (DataType::Bool, "BOOL", "tinyint(1)", "tinyint(1)"),
+            (DataType::Int8, "TINYINT(1)", "tinyint(1)", "tinyint(1)"),
+            (DataType::UInt8, "TINYINT(1) UNSIGNED", "tinyint(1) unsigned", "tinyint unsigned"),
+            (DataType::Int16, "YEAR", "year", "year"),
+            (DataType::Int32, "INT(5)", "int(5)", "int"),
+            (DataType::UInt32, "INT UNSIGNED ZEROFILL", "int(10) unsigned zerofill", "int(10) unsigned zerofill"),
+            (DataType::Timestamp, "TIMESTAMP", "timestamp(6)", "timestamp(6)"),
+            (DataType::Timestamp, "", "datetime(6)", "datetime(6)"),
+            (DataType::Utf8, "CHAR", "char", "char"),
+            (DataType::Utf8, "CHAR LARGE OBJECT", "text", "text"),
+            (DataType::Binary, "BINARY", "binary", "binary"),
+        ] {
+            let shown = [false, true].map(|is_mysql_8| MySqlType::reported(ColumnType::decode(ty, written), is_mysql_8).shown);
+            assert_eq!(shown, [old, new], "{written}");
         }
     }
 }

@@ -215,7 +215,8 @@ fn create(queries: &Queries, what: Shown, name: &str) -> Result<Outcome> {
         let is_stored = !stoa_sql::Catalog::is_temporary_view(&queries.view(), name);
         let is_materialized = is_stored && kinds::fact_table(queries.store(), name).is_some();
         let kind = if is_materialized { "MATERIALIZED VIEW" } else { "VIEW" };
-        let text = information_schema::create_view(kind, plain, &definition, queries.cx().client.mysql);
+        let text =
+            information_schema::create_view(kind, plain, &definition, queries.cx().client.mysql, queries.view().view.is_mysql_8);
         let row = [plain.to_owned(), text, CHARACTERS.to_owned(), COLLATION.to_owned()];
         return text_table(&["View", "Create View", "character_set_client", "collation_connection"], &[row]);
     }
@@ -225,14 +226,7 @@ fn create(queries: &Queries, what: Shown, name: &str) -> Result<Outcome> {
     }
     let is_own = |sequence: &str| queries.store().table(sequence).is_some_and(|def| is_owned(&def));
     let next_id = queries.cx().client.mysql.then(|| next_value::next_auto_increment(&queries.cx().store, &def, true)).flatten();
-    let text = information_schema::create_table(
-        &def,
-        plain,
-        next_id,
-        &is_own,
-        queries.cx().client.mysql,
-        queries.cx().variables.zone(),
-    )?;
+    let text = information_schema::create_table(&def, plain, next_id, &is_own, queries.cx().client.mysql, &queries.view().view)?;
     text_table(&["Table", "Create Table"], &[[plain.to_owned(), text]])
 }
 

@@ -186,11 +186,14 @@ impl Expressions<'_, '_> {
 }
 
 impl Aggregates<'_, '_> {
-    pub(super) fn of_groups(&mut self, name: &str, call: AggregateCall) -> Result<Expr, SqlError> {
+    pub(super) fn of_groups(&mut self, name: &str, mut call: AggregateCall) -> Result<Expr, SqlError> {
         let function = call.function;
         let owner = self.scopes.owner(&call);
         if let Clause::Rows(clause) = self.scopes.stack[owner].clause {
             return Err(SqlError::new(format!("aggregate '{name}' is not allowed in {clause}: use a subquery or HAVING")));
+        }
+        if matches!(function, F::StringAgg | F::ArrayAgg) && call.order_by.is_empty() && !call.distinct {
+            call.order_by.clone_from(&self.scopes.stack[owner].row_order);
         }
         if let Some((field, _)) = self.scopes.stack[owner].aggregates.iter().find(|(_, known)| *known == call) {
             return Ok(column(field));

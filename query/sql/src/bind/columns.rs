@@ -18,6 +18,8 @@ pub(super) struct Columns {
     pub(super) parameters: Vec<(ColumnId, bool)>,
     /// The ids of columns that are read from tables, a range for each table.
     pub(super) stored: Vec<Range<u32>>,
+    /// The ids of the columns of `information_schema`, if results spell their names as declared.
+    pub(super) fixed_names: Vec<ColumnId>,
     /// The SERIES TIMESTAMP columns among them.
     pub(super) series: Vec<ColumnId>,
     /// The first columns of the scans whose row policies are not all evaluated by the scan itself.

@@ -226,13 +226,16 @@ impl Queries<'_, '_> {
     }
 
     /// Rows that are made now: the plan is not for later.
-    pub(super) fn system_table(&mut self, mut table: SystemTable) -> Relation {
+    pub(super) fn system_table(&mut self, name: &str, mut table: SystemTable) -> Relation {
         for (_, ty) in table.columns.iter_mut().filter(|(_, ty)| *ty == stoa_plan::DataType::Utf8) {
             *ty = self.conversions().connection_text();
         }
         self.settings.mark_single_use();
         let types: Vec<_> = table.columns.iter().map(|(_, ty)| *ty).collect();
         let fields: Vec<Field> = table.columns.into_iter().map(|(name, ty)| self.columns.field(name, ty, true)).collect();
+        if self.namespace.catalog.has_fixed_names(name) {
+            self.columns.fixed_names.extend(fields.iter().map(|field| field.id));
+        }
         let literal = |(value, ty): (_, &_)| Expr::Literal(Literal { ty: *ty, value });
         let rows = table.rows.into_iter().map(|row| row.into_iter().zip(&types).map(literal).collect()).collect();
         Relation { plan: Plan::new(Node::Values(Values { fields: fields.clone(), rows })), columns: fields }

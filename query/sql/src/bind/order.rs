@@ -125,6 +125,10 @@ impl Queries<'_, '_> {
         };
         match value {
             Ok(Expr::Literal(Literal { value: Value::Null, .. })) => Ok(None),
+            // Node's mysql2 and PDO send the values of parameters as strings.
+            Ok(Expr::Literal(Literal { value: Value::Str(text), .. })) => {
+                text.parse().map(|count| Some(Count::Constant(count))).map_err(|_| wrong())
+            }
             Ok(Expr::Literal(literal)) => match cast(Expr::Literal(literal.clone()), DataType::UInt64) {
                 Ok(Expr::Literal(Literal { value: Value::UInt(count), .. })) if is_whole(&literal) => {
                     Ok(Some(Count::Constant(count)))

@@ -8,7 +8,7 @@ use sqlparser::ast::{Expr as Ast, Function, FunctionArguments, Ident, Query, Win
 use sqlparser::tokenizer::Location;
 use stoa_error::Cause;
 use stoa_plan::optimizer::is_volatile;
-use stoa_plan::{AggregateCall, ColumnId, Expr, Field, JoinKind, Plan};
+use stoa_plan::{AggregateCall, ColumnId, Expr, Field, JoinKind, Plan, SortKey};
 
 use super::nested_operators::is_container;
 use super::recursion::Rounds;
@@ -106,6 +106,8 @@ pub(super) struct Scope {
     pub(super) after_items: bool,
     pub(super) aggregates: Vec<(Field, AggregateCall)>,
     pub(super) in_aggregate: bool,
+    /// The order in which aggregates without an ORDER BY of their own collect the rows.
+    pub(super) row_order: Vec<SortKey>,
     pub(super) windows: Vec<Call>,
     pub(super) named_windows: Vec<(String, WindowSpec)>,
     pub(super) waiting: Vec<Waiting>,
@@ -139,6 +141,7 @@ impl Scope {
             after_items: false,
             aggregates: vec![],
             in_aggregate: false,
+            row_order: vec![],
             windows: vec![],
             named_windows: vec![],
             waiting: vec![],

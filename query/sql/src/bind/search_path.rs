@@ -104,7 +104,7 @@ impl Queries<'_, '_> {
             }
             Some(CatalogEntry::View(text)) => self.view(&name, &text, SearchPath::of_view(temporary)),
             None => match self.namespace.catalog.system_table(&name, &self.context.wanted)? {
-                Some(table) => Ok(self.system_table(table)),
+                Some(table) => Ok(self.system_table(&name, table)),
                 // A table of one row without columns, in MySQL and Oracle.
                 None if qualifier.is_none() && plain.eq_ignore_ascii_case("dual") => {
                     Ok(Relation { plan: single_row(), columns: vec![] })

@@ -114,10 +114,13 @@ impl Queries<'_, '_> {
         let mentions = std::mem::replace(&mut self.context.mentions, Mentions::of(select, order_by));
         let source = self.from(&select.from);
         (self.context.wanted, self.context.mentions) = (around, mentions);
-        let source = source?;
+        let mut source = source?;
         let aliased = self.with_binary_column(select, &source.columns);
         let select = aliased.as_deref().unwrap_or(select);
         let mut scope = Scope::new(source.columns, Clause::Rows("WHERE"));
+        if self.settings.dialect.is_mysql() {
+            scope.row_order = mysql::row_order::order_of_source(select, &mut source.plan);
+        }
         scope.named_windows = windows::named(select)?;
         scope.items = select.projection.iter().filter_map(named_item).collect();
         self.scopes.push(scope);
@@ -160,6 +163,7 @@ impl Queries<'_, '_> {
             Some(having) => self.plans().kept(plan, having, own),
             None => self.plans().with_waiting(plan, own),
         };
+        self.order_by_window(select, &mut bound, &rows)?;
         plan = self.plans().with_windows(barrier::above(plan), std::mem::take(&mut bound.windows));
         if let Some(qualify) = bound.qualify.take() {
             plan = filter(plan, super::mysql::checked_condition(&self.conversions(), qualify, &[]));
@@ -266,6 +270,7 @@ impl Queries<'_, '_> {
                         value => value?,
                     };
                     let name = match &written {
+                        Some(_) if self.has_fixed_name(expr, &value) => self.scopes.name_of(expr),
                         Some(names) => mysql::of_value(expr).unwrap_or_else(|| names[at].clone()),
                         None => self.scopes.name_of(expr),
                     };

@@ -18,6 +18,8 @@ const CALL: &str = "$dialect: mysql";
 const INVOKER_MARK: &str = " /* stoa:invoker */";
 /// Follows a generated column or CHECK constraint that is bound as in a query.
 const QUERY_RULES_MARK: &str = " /* stoa:query_rules */";
+/// Follows the expression of a generated column that is declared VIRTUAL.
+const VIRTUAL_MARK: &str = " /* stoa:virtual */";
 /// Precede the name of the time zone. MySQL's clients strip comments unless they have a version, and no server has this one.
 const ZONE_MARKS: [&str; 2] = [" /* stoa:time_zone '", " /*!99998 stoa:time_zone '"];
 /// Follows that name.
@@ -56,6 +58,8 @@ pub struct StoredSql<'a> {
     pub native_types: bool,
     /// It is the default of a column with `ON UPDATE CURRENT_TIMESTAMP`.
     pub on_update: bool,
+    /// It generates a column that is declared VIRTUAL. That changes only how the column is reported.
+    pub is_virtual: bool,
 }
 
 impl<'a> StoredSql<'a> {
@@ -78,7 +82,8 @@ impl<'a> StoredSql<'a> {
         let text = query.unwrap_or(sql.text);
         let (text, rules) =
             text.strip_suffix(QUERY_RULES_MARK).map_or((text, StoredRules::Legacy), |text| (text, StoredRules::Query));
-        StoredSql { text, rules, as_invoker: query.is_some(), on_update: default.is_some(), ..sql }
+        let (text, is_virtual) = text.strip_suffix(VIRTUAL_MARK).map_or((text, false), |text| (text, true));
+        StoredSql { text, rules, is_virtual, as_invoker: query.is_some(), on_update: default.is_some(), ..sql }
     }
 
     /// An encoded expression with [`StoredRules::Query`]. It is unchanged if no part of it is in the MySQL dialect.
@@ -106,11 +111,14 @@ impl<'a> StoredSql<'a> {
     pub(crate) fn encode_for(self, mysql: bool) -> String {
         let mut stored = self.dialect.mark() + self.text;
         // The space keeps a comment of the user from being read as a setting.
-        if [QUERY_RULES_MARK, INVOKER_MARK, NATIVE_TYPES_MARK, ON_UPDATE].iter().any(|mark| self.text.ends_with(mark))
+        if [VIRTUAL_MARK, QUERY_RULES_MARK, INVOKER_MARK, NATIVE_TYPES_MARK, ON_UPDATE]
+            .iter()
+            .any(|mark| self.text.ends_with(mark))
             || split_zone(self.text).1.is_some()
         {
             stored.push(' ');
         }
+        stored.extend(self.is_virtual.then_some(VIRTUAL_MARK));
         stored.extend((self.rules == StoredRules::Query).then_some(QUERY_RULES_MARK));
         stored.extend(self.as_invoker.then_some(INVOKER_MARK));
         stored.push_str(&self.zone_comment(mysql));

@@ -2,6 +2,7 @@
 
 use sqlparser::ast;
 use sqlparser::tokenizer::Token;
+use stoa_plan::types::declarations::{Key, KeyKind};
 use stoa_plan::{DataType, Value};
 
 use super::alter::needed;
@@ -9,7 +10,7 @@ use super::cursor::Cursor;
 use super::{computed, create_table};
 use crate::dialect::SqlMode;
 use crate::token::Lines;
-use crate::{AlterTable, ColumnDef, Computed, CreateTable, NewKey, SqlError};
+use crate::{AlterTable, ColumnDef, Computed, CreateTable, Declare, NewKey, SqlError};
 
 /// `[COLUMN] [IF NOT EXISTS] {declaration | (declaration, ...)}`, after ADD.
 pub(super) fn add(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<AlterTable, SqlError> {
@@ -74,7 +75,7 @@ fn declaration(cursor: &mut Cursor<'_>, name: String, lines: &Lines<'_>) -> Resu
         return Err(SqlError::at("SHARD KEY and SORT KEY must be separate clauses of ALTER TABLE", place));
     }
     column.nullable &= table.primary_key.is_empty();
-    let mut further = constraints(table);
+    let mut further = constraints(table, lines.dialect.is_mysql());
     let after = cursor.take("AFTER").then(|| cursor.name()).transpose()?;
     if after.is_some() || cursor.take("FIRST") {
         further.push(AlterTable::MoveColumn { column: column.name.clone(), after });
@@ -86,12 +87,17 @@ fn declaration(cursor: &mut Cursor<'_>, name: String, lines: &Lines<'_>) -> Resu
 }
 
 /// The options of a column that belong to its table.
-fn constraints(table: CreateTable) -> Vec<AlterTable> {
+fn constraints(table: CreateTable, mysql: bool) -> Vec<AlterTable> {
     let keys = [(NewKey::PRIMARY.to_owned(), table.primary_key)]
         .into_iter()
         .chain(table.unique_names.into_iter().zip(table.unique_keys));
     let keys = keys.filter(|(_, columns)| !columns.is_empty());
-    let mut changes: Vec<_> = keys.map(|(name, columns)| AlterTable::AddKeys(vec![NewKey { name, columns }])).collect();
+    let add = |(name, columns): (String, _)| match mysql && name.is_empty() {
+        // It is named as by ADD UNIQUE, with a number if the name of the column is taken.
+        true => AlterTable::Declare(Declare::UniqueKey { key: Key::plain("", KeyKind::Unique, columns), mysql }),
+        false => AlterTable::AddKeys(vec![NewKey { name, columns }]),
+    };
+    let mut changes: Vec<_> = keys.map(add).collect();
     changes.extend(table.declared.into_iter().map(AlterTable::Declare));
     changes.extend(table.checks.into_iter().map(AlterTable::AddCheck));
     changes.extend(table.series_timestamp.map(AlterTable::SetSeriesTimestamp));

@@ -21,6 +21,14 @@ pub(super) fn option(cursor: &mut Cursor<'_>, column: &mut ColumnDef, lines: &Li
         default(cursor, column, lines)?;
         return renew_on_update(column, place).map(|()| true);
     }
+    // SERIAL implies it.
+    if let Some(Computed::Numbered { sequence, zero }) = &mut column.computed
+        && *sequence == CreateSequence::default()
+        && cursor.take("AUTO_INCREMENT")
+    {
+        *zero = true;
+        return Ok(true);
+    }
     let has_value = column.default.is_some() || column.computed.is_some();
     if cursor.take("DEFAULT") {
         default(cursor, column, lines)?;
@@ -54,7 +62,10 @@ pub(super) fn option(cursor: &mut Cursor<'_>, column: &mut ColumnDef, lines: &Li
 /// `(expression) [STORED | VIRTUAL | PERSISTED]`: the values are stored in any case.
 fn generated(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<Computed, SqlError> {
     let expression = in_parentheses(cursor, lines)?;
-    let _ = cursor.take("STORED") || cursor.take("VIRTUAL") || cursor.take("PERSISTED") || cursor.take("PERSISTENT");
+    if cursor.take("VIRTUAL") {
+        return Ok(Computed::Generated(StoredSql { is_virtual: true, ..StoredSql::decode(&expression) }.encode()));
+    }
+    let _ = cursor.take("STORED") || cursor.take("PERSISTED") || cursor.take("PERSISTENT");
     Ok(Computed::Generated(expression))
 }
 

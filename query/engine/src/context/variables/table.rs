@@ -132,6 +132,7 @@ pub(super) static VARIABLES: &[(&str, &str, Form, Effect)] = &[
     ("session_track_system_variables", "", Text, Ignored),
     ("session_track_transaction_info", "OFF", Text, Ignored),
     ("show_create_table_skip_secondary_engine", "OFF", Switch, Ignored),
+    ("show_default_generated", "OFF", Switch, Works),
     ("show_gipk_in_create_table_and_information_schema", "ON", Switch, Ignored),
     ("slow_query_log", "OFF", Switch, Fixed),
     ("socket", "", Text, Fixed),

@@ -9,6 +9,7 @@ mod functions;
 mod names;
 mod overflow;
 mod quotients;
+pub(super) mod row_order;
 mod scalar;
 mod temporal;
 mod years;

@@ -33,6 +33,12 @@ impl Queries<'_, '_> {
         let names = items(&tokens[first..]);
         (names.len() == select.projection.len()).then_some(names)
     }
+
+    /// Whether an item is a column of a system table whose name does not follow the text of the query.
+    pub(in crate::bind) fn has_fixed_name(&self, written: &Expr, value: &stoa_plan::Expr) -> bool {
+        matches!(written, Expr::Identifier(_) | Expr::CompoundIdentifier(_))
+            && value.as_column().is_some_and(|id| self.columns.fixed_names.contains(&id))
+    }
 }
 
 /// The name that a value has by itself, if it is one.
