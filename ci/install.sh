@@ -130,6 +130,11 @@ install_mysql() {
         pip_install "$tools/dbt" dbt-core==1.10.23 dbt-singlestore==1.10.1
 }
 
+install_orms() {
+    pip_install "$tools/migration" PyMySQL==1.2.4 &&
+        npm_install "$tools/orms" drizzle-orm@0.45.4 drizzle-kit@0.31.11 typeorm@1.1.4 sequelize@6.37.8 mysql2@3.27.0
+}
+
 install_differential() {
     have mariadb-install-db mariadb-server-core && have mariadb-dump mariadb-client && pip_install "$tools/migration" PyMySQL==1.2.4
 }

@@ -109,6 +109,7 @@ step_migration_full() {
     if sample sakila && sample world; then step_migration --full; else unavailable "MySQL's sample databases" && step_migration; fi
 }
 
+step_orms() { NODE_PATH="$tools/orms/node_modules" "$tools/migration/bin/python" ci/mysql/check_orms.py --stoa "$stoa"; }
 step_kubernetes() { "$python" ci/packages/manifests.py --stoa "$stoa"; }
 step_manual() { python3 ci/manual.py --stoa "$stoa"; }
 step_flight() { "$python" ci/flight.py --stoa "$stoa"; }

@@ -16,7 +16,7 @@ from servers import Server
 # Patterns of failing tests and their messages, by the limit that explains them.
 LIMITS = {
     "constant defaults are shown evaluated": r"test_server_defaults\[Integer-default[346]-",
-    "VIRTUAL columns are STORED": r"ComputedReflectionTest.*_returns_(computed|persisted)",
+    "a generated column is STORED by default": r"ComputedReflectionTest.*_returns_(computed|persisted)",
     "READ UNCOMMITTED is READ COMMITTED": r"IsolationLevelTest.*test_(all_levels|non_default_isolation_level)\b.*READ UNCOMMITTED",
     "rows have no order without ORDER BY": r"WindowFunctionTest.*test_window_range(_numeric)?: AssertionError",
     "RETURNING is accepted": r"ReturningGuardsTest.*did not raise",
