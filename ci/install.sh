@@ -137,6 +137,11 @@ java_tools() { PYTHONPATH=ci/pipelines/tests "$tools/java/bin/python" -B ci/mysq
 install_java_tools() { have javac default-jdk-headless && have mvn maven && pip_install "$tools/java" PyMySQL==1.2.4 && java_tools; }
 install_transformations() { have_dbt && pip_install "$tools/sqlmesh" sqlmesh==0.236.4 PyMySQL==1.2.4 cryptography; }
 
+install_orms() {
+    pip_install "$tools/migration" PyMySQL==1.2.4 &&
+        npm_install "$tools/orms" drizzle-orm@0.45.4 drizzle-kit@0.31.11 typeorm@1.1.4 sequelize@6.37.8 mysql2@3.27.0
+}
+
 install_differential() {
     have mariadb-install-db mariadb-server-core && have mariadb-dump mariadb-client && pip_install "$tools/migration" PyMySQL==1.2.4
 }
