@@ -17,7 +17,7 @@ fn declared_types_are_reported_without_the_preset() {
     script(&mut client, lines);
     assert_eq!(client.results("DESCRIBE typed a").unwrap()[0][0][1].as_deref(), Some("timestamp(6)"));
     let created = client.results("SHOW CREATE TABLE typed").unwrap()[0][0][1].clone().unwrap();
-    assert!(created.contains("`a` timestamp(6) ") && created.contains("`b` char "), "{created}");
+    assert!(created.contains("`a` datetime(6) ") && created.contains("`b` text "), "{created}");
 
     // The columns keep their meaning where the names have MySQL's.
     let server = serve_compatible();

@@ -95,8 +95,13 @@ fn column(def: &TableDef, at: usize, is_own: &dyn Fn(&str) -> bool, mysql: bool,
     let column = &def.columns[at];
     let ty = column.logical_type();
     let own = |text: String| if mysql { ours(&text) } else { format!(" {text}") };
-    let of = if mysql { MySqlType::reported(column.column_type(), is_mysql_8) } else { MySqlType::of(column.column_type()) };
-    let declared = if mysql && matches!(ty, DataType::Enum(_)) { of.declared.replace('\\', "\\\\") } else { of.declared.clone() };
+    // A dump needs a type that holds the same values, which MySQL's TIMESTAMP and CHAR may not.
+    let of = if mysql && ty.is_integer() {
+        MySqlType::reported(column.column_type(), is_mysql_8)
+    } else {
+        MySqlType::of(column.column_type())
+    };
+    let declared = if mysql && matches!(ty, DataType::Enum(_)) { of.declared.replace('\\', "\\\\") } else { of.declared };
     let mut line = format!("{} {declared}", backquote_identifier(&column.name));
     let is_string = matches!(ty, DataType::Utf8 | DataType::Collated(_)) || ty.has_numbered_labels();
     let collation =
@@ -132,7 +137,7 @@ fn column(def: &TableDef, at: usize, is_own: &dyn Fn(&str) -> bool, mysql: bool,
     line.extend(defaults::on_update(def, at, true).map(|now| format!(" ON UPDATE {now}")));
     line.push_str(&create_keys::comment("COMMENT ", def.declarations().column_comment(&column.name), mysql));
     line.extend((def.series_timestamp() == Some(at)).then(|| own("SERIES TIMESTAMP".to_owned())));
-    line.extend(super::types::type_option(column.column_type(), &of, mysql).map(own));
+    line.extend(super::types::type_option(column.column_type(), mysql).map(own));
     line.extend(collation.filter(|own| mysql && own.is_superseded()).map(|own| ours(&format!("COLLATE {}", own.written_name()))));
     line.extend(collation.filter(|own| mysql && own.is_binary()).map(|_| ours("COLLATE `binary`")));
     line.push_str(&match column.bitmap_index {

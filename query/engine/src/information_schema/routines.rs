@@ -163,15 +163,14 @@ impl Writer<'_> {
 
     fn declared(&self, ty: &ValueType) -> String {
         let column = ty.column_type();
-        let of = MySqlType::of(column.with_collation(None));
-        let name = in_backquotes(&of.declared, self.escapes());
+        let name = in_backquotes(&MySqlType::of(column.with_collation(None)).declared, self.escapes());
         let collation = column.collation.map(|collation: Collation| match collation {
             _ if collation == Collation::BINARY => self.own("COLLATE `binary`"),
             _ if collation.is_binary() || collation.is_superseded() => self.own(&format!("COLLATE {}", collation.written_name())),
             _ if self.mysql => format!(" CHARSET {} COLLATE {}", collation.character_set(), collation.reported_name()),
             _ => format!(" COLLATE {}", collation.reported_name()),
         });
-        let options = [type_option(column, &of, self.mysql), (!ty.nullable).then(|| "NOT NULL".to_owned())];
+        let options = [type_option(column, self.mysql), (!ty.nullable).then(|| "NOT NULL".to_owned())];
         [name].into_iter().chain(collation).chain(options.iter().flatten().map(|option| self.own(option))).collect()
     }
 }

@@ -88,10 +88,10 @@ impl MySqlType {
 }
 
 /// The column option that restores the meaning of a type in any session. Only MySQL's dialect needs to be told of Stoa's meaning.
-pub(super) fn type_option(column: ColumnType<'_>, of: &MySqlType, mysql: bool) -> Option<String> {
+pub(super) fn type_option(column: ColumnType<'_>, mysql: bool) -> Option<String> {
     let (ty, parts) = (column.logical, column.form);
-    let is_ambiguous = match of.name.as_str() {
-        "char" | "binary" | "enum" | "year" | "mediumint" | "timestamp" => true,
+    let is_ambiguous = match MySqlType::of(column).name.as_str() {
+        "char" | "binary" | "enum" | "year" | "mediumint" => true,
         "time" => parts.length.is_none(),
         "float" | "double" if parts.scale.is_some() => true,
         _ => ty == DataType::Bool || parts.zerofill && !parts.unsigned,
