@@ -62,7 +62,7 @@ pub(crate) fn serve_processes(shared: &Shared, user: &str) -> Vec<ListedProcess>
 
 /// Answers [`PeerService::kill`].
 pub(crate) fn serve_kill(shared: &Shared, user: &str, id: u64) -> bool {
-    let kill = Kill { id, scope: KillScope::Query, user: Sessions::of(&Cluster::for_peer(user, shared)).restricted_user() };
+    let kill = Sessions::of(&Cluster::for_peer(user, shared)).kill_request(id, KillScope::Query);
     matches!(shared.history.sessions().kill(&kill, &CancelToken::default()), KillOutcome::Cancelled | KillOutcome::Idle)
 }
 

@@ -76,17 +76,29 @@ impl Login {
             let (database, table, ty) = (column(0).value(row), column(1).value(row), column(2).value(row));
             let ty = TYPES.iter().find(|(own, _)| *own == ty).map_or(ty, |(_, known)| known);
             // The tables of a view may be gone: it has no columns then.
-            let columns = if command.include_schema { described(session, database, table) } else { None };
+            let columns = if command.include_schema { self.described(database, table, cancelled)? } else { None };
             tables.append(CATALOG, database, table, ty, &columns.unwrap_or_else(Schema::empty)).map_err(refused)?;
         }
         let tables = tables.build().map_err(refused)?;
         Ok(own_first(&tables, &session.database()).map_err(internal)?)
     }
+
+    /// The columns of a table or view that the user may read.
+    fn described(&self, database: &str, table: &str, cancelled: &Cancelled) -> FlightResult<Option<Schema>> {
+        let describe = |items: &str| described(self.inner.session(), database, table, items);
+        if let Some(all) = describe("*") {
+            return Ok(Some(all));
+        }
+        let sql = "SELECT COLUMN_NAME FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = ? AND TABLE_NAME = ? ORDER BY ORDINAL_POSITION";
+        let listed = self.query(sql, &[database, table], cancelled)?;
+        let readable = listed.column(0).as_string_view().iter().flatten().filter_map(|name| describe(&quote_identifier(name)));
+        Ok(Schema::try_merge(readable).ok())
+    }
 }
 
-/// The columns of a table or view, with the names of their types.
-fn described(session: &Session, database: &str, table: &str) -> Option<Schema> {
-    let sql = format!("SELECT * FROM {}.{}", quote_identifier(database), quote_identifier(table));
+/// Some columns of a table or view, with the names of their types.
+fn described(session: &Session, database: &str, table: &str, items: &str) -> Option<Schema> {
+    let sql = format!("SELECT {items} FROM {}.{}", quote_identifier(database), quote_identifier(table));
     let columns = session.columns(&sql).ok().flatten()?;
     let fields = columns.fields().iter().zip(client_schema(&columns).fields().to_vec()).map(|(own, field)| {
         let mut metadata = field.metadata().clone();

@@ -69,7 +69,7 @@ impl Connections {
         let Some(registry) = self.registry.get() else { return Some(false) };
         let Some(user) = registry.user_of(number.into()) else { return Some(false) };
         let scope = if whole { KillScope::Connection } else { KillScope::Query };
-        let kill = allowed(&user).then_some(Kill { id: number.into(), scope, user: Some(user) })?;
+        let kill = allowed(&user).then_some(Kill { id: number.into(), scope, user: Some(user), account: None })?;
         Some(registry.kill(&kill, &CancelToken::default()) != KillOutcome::Unknown)
     }
 }

@@ -219,26 +219,17 @@ impl History {
     /// # Errors
     /// If there is no memory for them.
     pub fn listing(&self, sees: &dyn Fn(&str) -> bool) -> Result<RecordBatch> {
-        self.listing_for(sees, true)
+        self.store.latest(&|user, _| sees(user), true)
     }
 
     /// The statements that a session may see.
     ///
     /// # Errors
-    /// As [`History::listing`].
+    /// As [`History::listing`], by the rules of `information_schema.statements`.
     #[doc(hidden)]
     pub fn visible_to(&self, auth: &crate::authorization::context::AuthContext<'_>) -> Result<RecordBatch> {
-        let sees_all = auth.sees_all_users();
-        self.listing_for(&|owner| sees_all || auth.is_user(owner), auth.is_administrator())
-    }
-
-    /// As [`History::listing`]. Only an administrator sees the plans and counters of queries over tables that their user may not read.
-    ///
-    /// # Errors
-    /// As [`History::listing`].
-    #[doc(hidden)]
-    pub fn listing_for(&self, sees: &dyn Fn(&str) -> bool, is_administrator: bool) -> Result<RecordBatch> {
-        self.store.latest(sees, is_administrator)
+        let (is_administrator, own) = (auth.is_administrator(), auth.identity());
+        self.store.latest(&|user, account| is_administrator || own.is(user, Some(account)), is_administrator)
     }
 }
 

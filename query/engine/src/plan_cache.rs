@@ -114,6 +114,8 @@ pub(crate) enum Requirement {
     Read(String),
     /// SELECT on at least these columns of a table.
     Columns(String, Vec<String>),
+    /// The result of [`stoa_sql::Catalog::hides`].
+    Hidden(Option<String>, bool),
     Lock(String),
     /// The positions of the row policies of a table that apply, unless the user bypasses them.
     Policies(String, Option<Vec<usize>>),

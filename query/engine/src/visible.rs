@@ -1,8 +1,9 @@
-//! Replaces internal table names in messages.
+//! Replaces internal table names in messages, and the casts by which SQL functions raise errors.
 
-use stoa_error::Failure;
+use stoa_error::{Cause, Failure};
 use stoa_plan::names::{shown, without_tags};
 use stoa_sql::SqlError;
+use stoa_sql::internal::function_misfit;
 
 use crate::Error;
 
@@ -14,6 +15,9 @@ pub(crate) fn visible(message: &str) -> String {
 /// An error with the names of tables that people know.
 pub(crate) fn visible_error(error: Error) -> Error {
     let message = error.to_string();
+    if let Some((cause, text)) = function_misfit(&message).filter(|_| error.cause() == Cause::WrongValue) {
+        return Error::Known(cause, visible(&text));
+    }
     let visible = visible(&message);
     if visible == message {
         return error;

@@ -82,6 +82,11 @@ pub trait Catalog: Send + Sync {
     fn readable_columns(&self, _table: &str) -> Option<Vec<String>> {
         None
     }
+    /// Whether the user lacks SELECT on a stored table, by its [`TableInfo::name`], or without a name on any.
+    #[doc(hidden)]
+    fn hides(&self, _table: Option<&str>) -> bool {
+        false
+    }
     /// The value of `current_role()`.
     #[doc(hidden)]
     fn current_role(&self) -> String {

@@ -16,6 +16,7 @@ impl Statement {
             Statement::CreateTable(table) | Statement::CreateTableAs { table, .. } => {
                 table.columns.iter_mut().for_each(|column| remove_sizes(column.ty, &mut column.sql_type));
             }
+            Statement::RowPolicy(policies) => policies.create_table_mut().into_iter().for_each(Statement::ignore_dimension_sizes),
             Statement::Alter(alter) | Statement::AlterKeys(alter, _) => {
                 std::iter::once(&mut alter.change).chain(&mut alter.more).for_each(of_change);
             }

@@ -7,7 +7,7 @@ pub use crate::bind::row_policies::{FreeIds, bind_row_check, bind_visible_scan};
 pub use crate::bind::{
     BoundMerge, BoundStream, StepKind, bind_export, bind_merge_steps, bind_stream, bind_table_rows, external_type, literal_bytes,
 };
-pub use crate::bind::{CheckedFunction, check_function};
+pub use crate::bind::{CheckedFunction, calls_sql_function, check_function, function_misfit};
 pub use crate::dialect::stored::{StoredRules, StoredSql};
 pub use crate::literals::LiteralRows;
 pub use crate::parameters::Parameters;
@@ -17,7 +17,7 @@ pub use crate::statement::function::{
     FunctionAction, FunctionDefinition, FunctionParameter, FunctionStatement, ValueType, function_name, shown_function,
 };
 pub use crate::statement::pipeline::StreamClauses;
-pub use crate::statement::row_policy::{PolicyCondition, RowFilter, RowPolicyStatement};
+pub use crate::statement::row_policy::{DumpedPolicy, PolicyCondition, RowFilter, RowPolicyStatement};
 pub use crate::statement::settings::{GlobalScope, SettingsStatement};
 pub use crate::types::cast_types;
 pub use crate::variables::{

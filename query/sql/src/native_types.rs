@@ -15,6 +15,7 @@ impl Statement {
                 table.columns.iter_mut().for_each(mark_column);
                 table.checks.iter_mut().for_each(|check| mark(&mut check.condition));
             }
+            Statement::RowPolicy(policies) => policies.create_table_mut().into_iter().for_each(Statement::record_native_types),
             Statement::Pipeline(statement) => {
                 if let crate::PipelineStatement::Create { definition, .. } = &mut **statement {
                     definition.native_types = true;

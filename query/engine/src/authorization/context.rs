@@ -11,6 +11,7 @@ use stoa_sql::SqlError;
 use stoa_sql::internal::AccountStatement;
 
 use super::account::Account;
+use super::identity::Identity;
 use super::principal::Principal;
 use super::requirements::Requirements;
 use crate::{Error, Granted, Result};
@@ -117,11 +118,14 @@ impl Account for AuthContext<'_> {
         let granted = self.columns(Some(privilege), &scope);
         let def = self.objects.table_in(name.database_or(self.database), name.table);
         let def = def.filter(|_| !granted.is_empty()).ok_or(refusal)?;
-        let all = def.columns.iter().map(|column| &column.name).filter(|_| columns.is_empty());
-        let Some(column) = columns.iter().chain(all).find(|column| !granted.contains(&column.to_lowercase())) else {
-            return Ok(());
+        let is_missing = |column: &String| !granted.contains(&column.to_lowercase());
+        // The error names only a column that the statement names.
+        let missing = match columns.iter().find(|column| is_missing(column)) {
+            Some(column) => format!("column '{column}'"),
+            None if columns.is_empty() && def.columns.iter().any(|column| is_missing(&column.name)) => "all columns".to_owned(),
+            None => return Ok(()),
         };
-        let what = format!("permission denied: user '{}' may not use {privilege} on column '{column}' of {scope}", self.user);
+        let what = format!("permission denied: user '{}' may not use {privilege} on {missing} of {scope}", self.user);
         Err(denied(Cause::ColumnDenied, what))
     }
 
@@ -190,6 +194,10 @@ impl AuthContext<'_> {
         self.any_grantee(|grantee| self.accounts.holds(grantee, right, scope))
     }
 
+    pub(crate) fn identity(&self) -> Identity {
+        Identity::new(self.user, self.principal.account(&self.accounts, self.user))
+    }
+
     pub(crate) fn is_user(&self, name: &str) -> bool {
         self.user.to_lowercase() == name.to_lowercase()
     }
@@ -198,6 +206,12 @@ impl AuthContext<'_> {
     pub(crate) fn acts_as(&self, grantee: &str) -> bool {
         let wanted = grantee.to_lowercase();
         !self.is_dropped() && self.any_grantee(|own| own.to_lowercase() == wanted)
+    }
+
+    /// Whether this is the name of the user or of a role that it was granted, active or not.
+    pub(crate) fn is_member(&self, grantee: &str) -> bool {
+        let granted = self.accounts.with_nested(self.accounts.details(self.user).roles.keys());
+        self.is_user(grantee) || granted.contains(grantee.to_lowercase().as_str())
     }
 
     /// Whether a user or role has this name. A data directory always has `root`.
@@ -217,10 +231,13 @@ impl AuthContext<'_> {
 
     /// The columns of a table that lists show; `None`: all.
     pub(crate) fn listed_columns(&self, table: &str) -> Option<BTreeSet<String>> {
+        if self.may_everything() || TableName::decode(table).is_temporary() {
+            return None;
+        }
         let scope = self.table(table);
         let has_all =
             [Privilege::Select, Privilege::Insert, Privilege::Update].iter().any(|privilege| self.may(*privilege, &scope));
-        if has_all { None } else { Some(self.columns(None, &scope)).filter(|columns| !columns.is_empty()) }
+        (!has_all).then(|| self.columns(None, &scope))
     }
 
     /// The basic privileges of the session on whole objects.

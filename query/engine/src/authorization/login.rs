@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use stoa_error::Cause;
 
 use super::context::denied;
+use super::identity::Identity;
 use crate::{Activity, Error, Result, Store};
 
 /// A client that has proved who it is.
@@ -37,7 +38,7 @@ pub fn admit(store: &dyn Store, activity: &Activity, caller: &Caller<'_>) -> Res
     if is_locked {
         return Err(denied(Cause::AccountLocked, format!("Access denied for user '{user}'@'{host}'. Account is locked.")));
     }
-    if registry.connect_within(limit, (user, id), || activity.connect(store, id, user, host)) {
+    if registry.connect_within(limit, (&Identity::new(user, activity.account), id), || activity.connect(store, id, user, host)) {
         return Ok(());
     }
     Err(denied(

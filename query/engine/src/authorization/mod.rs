@@ -5,6 +5,7 @@ pub(crate) mod audit;
 pub(crate) mod changes;
 pub(crate) mod context;
 pub(crate) mod directory;
+pub(crate) mod identity;
 pub(crate) mod listing;
 pub(crate) mod login;
 pub(crate) mod passwords;
@@ -14,16 +15,45 @@ pub(crate) mod requirements;
 pub(crate) mod row_policies;
 pub(crate) mod statements;
 
+use std::collections::BTreeSet;
+
+use stoa_catalog::{Privilege, Scope};
 use stoa_exec::Progress;
 use stoa_plan::Query;
 use stoa_plan::names::TableName;
+use stoa_plan::types::declarations::Key;
 use stoa_sql::Statement;
 use stoa_sql::internal::function_name;
 
+use self::account::Account;
 use crate::{Error, Result, Store};
 
 /// The user that every data directory has.
 pub(crate) const ROOT: &str = "root";
+
+/// The columns on which a user has SELECT, INSERT or UPDATE, in lower case; `None`: all. Lists and messages name no others.
+#[derive(Default)]
+pub(crate) struct ListedColumns(Option<BTreeSet<String>>);
+
+impl ListedColumns {
+    /// Expressions are shown only then, because they may name any column.
+    pub fn has_all(&self) -> bool {
+        self.0.is_none()
+    }
+
+    pub fn has(&self, column: &str) -> bool {
+        self.0.as_ref().is_none_or(|listed| listed.contains(&column.to_lowercase()))
+    }
+
+    pub fn has_each(&self, columns: &[String]) -> bool {
+        columns.iter().all(|column| self.has(column))
+    }
+
+    /// A key is shown as a whole or not at all. Its name is often made of its columns.
+    pub fn has_key(&self, key: &Key) -> bool {
+        key.parts.iter().all(|part| part.column().map_or(self.has_all(), |column| self.has(column)))
+    }
+}
 
 /// Checks what the user of a store may do.
 pub(crate) struct Authorizer<'a> {
@@ -56,10 +86,17 @@ impl Authorizer<'_> {
         self.store.deployment().auth_context()?.readable_columns(table)
     }
 
-    /// Whether lists name a column of a table.
-    pub(crate) fn lists_columns(&self, table: &str) -> impl Fn(&str) -> bool + use<> {
-        let listed = self.store.deployment().auth_context().and_then(|auth| auth.listed_columns(table));
-        move |column| listed.as_ref().is_none_or(|listed| listed.contains(&column.to_lowercase()))
+    /// Whether the user lacks SELECT on a table, or without a name on any.
+    pub(crate) fn hides(&self, table: Option<&str>) -> bool {
+        self.store.deployment().auth_context().is_some_and(|auth| match table {
+            Some(table) => auth.readable_columns(table).is_some(),
+            None => !auth.may(Privilege::Select, &Scope::Everywhere),
+        })
+    }
+
+    /// The columns of a table or view whose names the user may know.
+    pub(crate) fn listed_columns(&self, table: &str) -> ListedColumns {
+        ListedColumns(self.store.deployment().auth_context().and_then(|auth| auth.listed_columns(table)))
     }
 
     /// Checks that the user may lock rows of a table.

@@ -86,6 +86,12 @@ impl Principal {
         }
     }
 
+    /// [`User::created`] of the account that has logged in, here or on the coordinator that forwards.
+    pub(super) fn account(&self, accounts: &Accounts, user: &str) -> u64 {
+        let account = if self.is_forwarded() { accounts.user(user) } else { self.account.as_ref() };
+        account.map_or(0, |account| account.created)
+    }
+
     pub(crate) fn set_roles(&self, roles: Option<BTreeSet<String>>) {
         *self.roles.lock() = roles;
     }

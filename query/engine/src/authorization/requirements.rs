@@ -5,7 +5,7 @@ use stoa_catalog::internal::Right;
 use stoa_catalog::{Privilege, Scope};
 use stoa_plan::names::TableName;
 use stoa_sql::internal::AccountStatement;
-use stoa_sql::internal::FunctionAction;
+use stoa_sql::internal::{FunctionAction, RowPolicyStatement};
 use stoa_sql::{
     AlterTable, ColumnDef, Computed, Copy, CopyFrom, CreateTable, DroppedKind, MaterializedViewStatement, Merge, OnDuplicate,
     PipelineStatement, Recycle, Show, Shown, Statement,
@@ -77,9 +77,8 @@ impl Requirements<'_> {
             // The session checks that its user is an administrator.
             Statement::Settings(_) => Ok(()),
             Statement::ShowMergeStatus { table: Some(table) } => self.check_described(table),
-            Statement::ShowMergeStatus { table: None } | Statement::RowPolicy(_) => {
-                self.account.check(Privilege::Cluster, &Scope::Everywhere)
-            }
+            Statement::ShowMergeStatus { table: None } => self.account.check(Privilege::Cluster, &Scope::Everywhere),
+            Statement::RowPolicy(statement) => self.check_row_policy(statement),
             Statement::Describe { name } => self.check_listed_columns(name),
             Statement::Show(show) => self.check_show(show),
             Statement::Copy(Copy::From(load)) => self.check_copy(load),
@@ -97,6 +96,11 @@ impl Requirements<'_> {
     /// Checks a right. The error names the basic privilege, which tools know.
     fn check_right(&self, right: Right, scope: &Scope) -> Result<()> {
         if self.account.has(right, scope) { Ok(()) } else { self.account.check(right.basic(), scope) }
+    }
+
+    fn check_row_policy(&self, statement: &RowPolicyStatement) -> Result<()> {
+        self.account.check(Privilege::Cluster, &Scope::Everywhere)?;
+        if let RowPolicyStatement::CreateTable { create, .. } = statement { self.check_statement(create) } else { Ok(()) }
     }
 
     fn check_indexes(&self, table: &str) -> Result<()> {
@@ -243,7 +247,7 @@ impl Requirements<'_> {
 
     fn check_show(&self, show: &Show) -> Result<()> {
         match show.what {
-            Shown::Columns => show.table.as_ref().map_or(Ok(()), |table| self.check_listed_columns(table)),
+            Shown::Columns | Shown::Keys => show.table.as_ref().map_or(Ok(()), |table| self.check_listed_columns(table)),
             Shown::CreateTable | Shown::CreateView | Shown::CreateMaterializedView
                 if let Some(view) = &show.table
                     && self.account.has_view(view)
@@ -254,7 +258,7 @@ impl Requirements<'_> {
             Shown::Grants => self
                 .account
                 .check_accounts(&AccountStatement::ShowGrants(show.table.clone().filter(|name| !name.is_empty()), vec![])),
-            Shown::Keys | Shown::CreateTable | Shown::CreateView | Shown::CreateMaterializedView => {
+            Shown::CreateTable | Shown::CreateView | Shown::CreateMaterializedView => {
                 show.table.as_ref().map_or(Ok(()), |table| self.check_described(table))
             }
             // These list only what the user may see.

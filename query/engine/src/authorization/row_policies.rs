@@ -30,7 +30,13 @@ pub(crate) fn is_restricted(store: &dyn Store, table: &str) -> bool {
 
 /// The positions of the policies that apply to the session; `None` if it is not restricted.
 pub(crate) fn applicable(store: &dyn Store, def: &TableDef) -> Option<Vec<usize>> {
-    let applies = |policy: &RowPolicy| policy.grantees.iter().any(|name| store.deployment().acts_as(name)) != policy.all_except;
+    let (deployment, auth) = (store.deployment(), store.deployment().auth_context());
+    let applies = |policy: &RowPolicy| {
+        // Users choose their active roles, so a role that costs them rows counts even while it is not active.
+        let auth = auth.as_ref().filter(|_| policy.restrictive != policy.all_except);
+        let is_named = |name: &String| auth.map_or_else(|| deployment.acts_as(name), |auth| auth.is_member(name));
+        policy.grantees.iter().any(is_named) != policy.all_except
+    };
     let policies = def.row_policies().iter().enumerate();
     restricts(store, def).then(|| policies.filter(|(_, policy)| applies(policy)).map(|(at, _)| at).collect())
 }

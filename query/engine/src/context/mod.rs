@@ -21,6 +21,7 @@ use self::diagnostics::Diagnostics;
 use self::pools::Pools;
 use self::variables::global;
 use self::variables::shared::SessionVariables;
+use crate::authorization::identity::Identity;
 use crate::sessions::waits::Waiter;
 use crate::{Activity, FileAccess, Result, SessionDefaults, Store};
 
@@ -48,8 +49,8 @@ impl Context {
     }
 
     fn with_defaults(defaults: SessionDefaults, store: Arc<dyn Store>) -> Context {
-        let (variables, activity) =
-            (SessionVariables::new(defaults), store.history().sessions().add(store.deployment().user_name()));
+        let (variables, account) = (SessionVariables::new(defaults), Identity::of(store.deployment()).account);
+        let activity = store.history().sessions().add(store.deployment().user_name(), account);
         Context { store, client: Client::default(), variables, diagnostics: Diagnostics::default(), activity, hint: None }
     }
 
@@ -93,7 +94,7 @@ impl Context {
 
     /// What the session and its user may add to the type registry.
     pub(crate) fn type_quota(&self) -> &TypeQuota {
-        self.activity.types.get_or_init(|| TypeQuota::new(self.store.deployment().user_name()))
+        self.activity.types.get_or_init(|| TypeQuota::new(Identity::of(self.store.deployment()).key()))
     }
 
     /// A defect in one statement is that statement's error: the process and the others live on, and all they share is immutable.

@@ -3,6 +3,7 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
+use stoa_columnstore::internal::RowPolicy;
 use stoa_columnstore::{Computed, TableDef, TableState};
 use stoa_error::Cause;
 use stoa_exec::{CancelToken, ResultSink};
@@ -13,7 +14,7 @@ use stoa_sql::{ColumnDef, CreateSequence, CreateTable, Like, QueryText, TableCol
 use super::definition::{self, StoredForms};
 use super::drop::Disposal;
 use super::schema::SchemaTransaction;
-use super::{collations, declarations, distribution, indexes, pipeline_guards, series, ttl};
+use super::{collations, declarations, distribution, indexes, pipeline_guards, row_policies, series, ttl};
 use crate::ddl::Ddl;
 use crate::names::kinds::{self, Operation};
 use crate::names::{same_name, view};
@@ -30,6 +31,15 @@ use crate::{Error, Result, Rows, count, is_sequence};
 type Fill<'a> = dyn FnMut(Box<dyn Rows>) -> Result<u64> + 'a;
 
 pub(crate) fn create_table(writes: &Writes, create: &CreateTable, cancel: &CancelToken) -> Result<String> {
+    create_table_with(writes, create, vec![], cancel)
+}
+
+pub(super) fn create_table_with(
+    writes: &Writes,
+    create: &CreateTable,
+    policies: Vec<RowPolicy>,
+    cancel: &CancelToken,
+) -> Result<String> {
     let transaction = SchemaTransaction::begin(writes.store(), &[&create.name], cancel)?;
     // MySQL clients already have these as warnings.
     let mut notices: Vec<_> =
@@ -37,7 +47,7 @@ pub(crate) fn create_table(writes: &Writes, create: &CreateTable, cancel: &Cance
     let outcome = if is_skipped(writes, create) {
         "already exists, skipping"
     } else {
-        publish(writes, transaction, create, None, &mut notices)?;
+        publish(writes, transaction, (create, policies), None, &mut notices)?;
         let implicit = writes.store().deployment().has_leaves()
             && writes.store().table(&create.name).is_some_and(|def| is_implicit_reference(create, &def));
         if implicit { "created as a REFERENCE table, since its unique keys have no column in common" } else { "created" }
@@ -65,7 +75,7 @@ pub(crate) fn create_filled(
         rows.finish().map_err(Error::after_delivery)
     };
     let transaction = SchemaTransaction::begin(writes.store(), &[&create.name], &writes.cx().activity.cancel())?;
-    publish(writes, transaction, create, Some(fill), &mut vec![])
+    publish(writes, transaction, (create, vec![]), Some(fill), &mut vec![])
 }
 
 pub(crate) fn create_table_as(writes: &Writes, table: &CreateTable, query: &QueryText, cancel: &CancelToken) -> Result<String> {
@@ -94,7 +104,7 @@ pub(crate) fn create_table_as(writes: &Writes, table: &CreateTable, query: &Quer
         let table = CreateTable { columns, ..table.clone() };
         let fill = &mut |load| write_query(writes, (query, &bound), load, must_stream, cancel);
         let mut notices = vec![];
-        let rows = publish(writes, transaction, &table, Some(fill), &mut notices)?;
+        let rows = publish(writes, transaction, (&table, vec![]), Some(fill), &mut notices)?;
         Ok(with_notices(created_with(writes, &table.name, rows), &notices))
     })
 }
@@ -202,14 +212,17 @@ fn checked_definition(writes: &Writes, create: &CreateTable, notices: &mut Vec<S
 fn publish(
     writes: &Writes,
     mut transaction: SchemaTransaction<'_>,
-    create: &CreateTable,
+    (create, policies): (&CreateTable, Vec<RowPolicy>),
     fill: Option<&mut Fill<'_>>,
     notices: &mut Vec<String>,
 ) -> Result<u64> {
     let store = writes.store();
     let columns = create.columns.iter().map(|column| expressions::with_resolved_default(writes.queries(), column));
     let create = &CreateTable { columns: columns.collect::<Result<_>>()?, ..create.clone() };
-    let mut def = checked_definition(writes, create, notices)?;
+    let mut def = checked_definition(writes, create, notices)?.with_row_policies(policies);
+    if def.row_policies().is_empty() {
+        notices.extend(row_policies::loss_notices(writes, create));
+    }
     kinds::sequences_of(&def).filter(|name| !name.is_empty()).try_for_each(|name| kinds::check_exists(store, name))?;
     let replaced = store.table(&create.name).filter(|_| create.or_replace);
     if let Some(replaced) = &replaced {

@@ -1,8 +1,11 @@
 //! Applies the clauses about comments, options and the details of keys to a table definition.
 
 use stoa_columnstore::TableDef;
+use stoa_error::Cause;
 use stoa_error::internal::Part;
+use stoa_plan::names::TableName;
 use stoa_plan::types::declarations::{Declarations, Key, KeyKind, KeyValue};
+use stoa_sql::internal::calls_sql_function;
 use stoa_sql::{Catalog, Declare, NewKey};
 
 use super::{foreign_keys, indexes};
@@ -88,7 +91,10 @@ pub(crate) fn finish(queries: &Queries, def: &mut TableDef, mut notices: Vec<Str
     for key in &keys {
         let replaces =
             |other: &Key| (!other.implicit || other.parts.len() > key.parts.len()) && other.starts_with(&key.columns());
-        let error = check_expressions(queries, def, key).err();
+        let error = match check_expressions(queries, def, key) {
+            Err(error) if error.cause() == Cause::NoFunction && calls_function(queries, def, key) => return Err(error),
+            checked => checked.err(),
+        };
         if error.is_some() || key.implicit && keys.iter().any(replaces) {
             let recorded = unbuilt_notice(key);
             notices.retain(|notice| Some(notice) != recorded.as_ref());
@@ -104,6 +110,14 @@ pub(crate) fn finish(queries: &Queries, def: &mut TableDef, mut notices: Vec<Str
         notices.push(NOT_UPGRADED.to_owned());
     }
     Ok(notices.into_iter().map(|notice| indexes::warned(queries, notice)).collect())
+}
+
+/// A dump may use a function that Stoa lacks, which costs only its index. A SQL function is refused, as in MySQL.
+fn calls_function(queries: &Queries, def: &TableDef, key: &Key) -> bool {
+    let database = TableName::decode(&def.name).database;
+    key.parts
+        .iter()
+        .any(|part| matches!(&part.value, KeyValue::Expression(text) if calls_sql_function(text, database, &queries.view())))
 }
 
 fn check_expressions(queries: &Queries, def: &TableDef, key: &Key) -> Result<()> {

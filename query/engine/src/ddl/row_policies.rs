@@ -8,7 +8,8 @@ use stoa_error::Cause;
 use stoa_exec::CancelToken;
 use stoa_plan::Query;
 use stoa_plan::names::{TableName, shown};
-use stoa_sql::internal::{RowPolicyStatement, StoredSql, stored_condition};
+use stoa_sql::internal::{DumpedPolicy, PolicyCondition, RowPolicyStatement, StoredSql, stored_condition};
+use stoa_sql::{CreateTable, Statement};
 
 use super::indexes;
 use super::schema::SchemaTransaction;
@@ -34,6 +35,7 @@ pub(crate) fn run(writes: &Writes, statement: &RowPolicyStatement, cancel: &Canc
             };
             create(writes, table, written, (*or_replace, *if_not_exists), cancel).map(Outcome::Done)
         }
+        RowPolicyStatement::CreateTable { create, policies } => create_table(writes, create, policies, cancel).map(Outcome::Done),
         RowPolicyStatement::Drop { name, table, if_exists } => {
             drop_policy(writes, name, table, *if_exists, cancel).map(Outcome::Done)
         }
@@ -56,10 +58,41 @@ pub(crate) fn run(writes: &Writes, statement: &RowPolicyStatement, cancel: &Canc
 }
 
 fn target(writes: &Writes, table: &str) -> Result<Arc<TableDef>> {
+    check_stored(writes, table)?;
+    Operation::Alter.target(writes.store(), table)
+}
+
+fn check_stored(writes: &Writes, table: &str) -> Result<()> {
     if writes.names().temporary_name(table).is_some() || TableName::decode(table).is_temporary() {
         return Err(Error::Known(Cause::NotSupported, "row policies on temporary tables are not supported".into()));
     }
-    Operation::Alter.target(writes.store(), table)
+    Ok(())
+}
+
+/// The table never exists without its policies. As after RESTORE TABLE, one that is invalid fails the queries of restricted users.
+fn create_table(writes: &Writes, create: &Statement, dumped: &[DumpedPolicy], cancel: &CancelToken) -> Result<String> {
+    let Statement::CreateTable(table) = create else { return Err(Error::Invalid("expected CREATE TABLE".into())) };
+    check_supported(writes.store())?;
+    check_stored(writes, &table.name)?;
+    super::definition::check_ignored(writes, table)?;
+    let mut policies: Vec<RowPolicy> = vec![];
+    for DumpedPolicy { policy, grantees, all_except } in dumped.iter().cloned() {
+        let PolicyCondition { name, condition, zone, restrictive } = policy;
+        if policies.iter().any(|other| same_name(&other.name, &name)) {
+            return Err(Error::Invalid(format!("row policy '{name}' is specified more than once")));
+        }
+        policies.push(RowPolicy { name, condition, zone: zone.name(), restrictive, grantees, all_except });
+    }
+    policies.sort_by(|a, b| a.name.cmp(&b.name));
+    super::create::create_table_with(writes, table, policies, cancel)
+}
+
+/// The warnings for a new table without policies that copies or replaces a table with some.
+pub(super) fn loss_notices(writes: &Writes, create: &CreateTable) -> Vec<String> {
+    let others = create.like.iter().map(|like| &like.table).chain(create.or_replace.then_some(&create.name));
+    let protected = others.filter(|name| writes.store().table(name).is_some_and(|def| !def.row_policies().is_empty()));
+    let notice = |name: &String| format!("the new table does not have the row policies of table '{}'", shown(name));
+    protected.map(|name| indexes::warned(writes.queries(), notice(name))).collect()
 }
 
 fn position(def: &TableDef, name: &str) -> Option<usize> {

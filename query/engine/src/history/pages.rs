@@ -10,6 +10,7 @@ use super::record::{Record, records};
 use super::store::{FAST, HistoryStore, RARE_DIGESTS, SLOW, TOP_DIGESTS, now};
 use super::summary::PERIOD;
 use crate::Result;
+use crate::authorization::identity::Identity;
 
 /// Segments are added to a page until it has so many bytes.
 const PAGE: usize = 256 << 10;
@@ -25,7 +26,7 @@ pub struct PageRequest {
     /// Totals by digest instead of statements.
     pub digests: bool,
     /// The only user whose rows may be seen; `None` for an administrator.
-    pub(crate) viewer: Option<String>,
+    pub(crate) viewer: Option<Identity>,
     pub(crate) columns: Vec<String>,
     /// Other statements may be left out.
     pub(crate) ids: Option<Vec<i64>>,
@@ -62,9 +63,9 @@ impl HistoryStore {
             }
             cursor => self.read(cursor, if request.digests { RARE_DIGESTS } else { SLOW }),
         };
-        let viewer = request.viewer.as_deref().map(str::to_lowercase);
+        let viewer = request.viewer.as_ref();
         let is_wanted = |record: &Record<'_>| {
-            viewer.as_ref().is_none_or(|viewer| record.user.to_lowercase() == *viewer)
+            viewer.is_none_or(|viewer| viewer.is(record.user, Some(record.account)))
                 && request.ids.as_ref().is_none_or(|ids| ids.contains(&signed(record.id)))
                 && !(request.digests && request.cursor.is_some_and(|cursor| cursor.open_period == record.time))
         };
@@ -75,13 +76,14 @@ impl HistoryStore {
         Ok((batch(&rows, names)?, next))
     }
 
-    /// The statements that began last of the users that `sees` lets pass, newest first.
-    pub(super) fn latest(&self, sees: &dyn Fn(&str) -> bool, is_administrator: bool) -> Result<RecordBatch> {
+    /// The statements that began last of the users and accounts that `sees` lets pass, newest first.
+    pub(super) fn latest(&self, sees: &dyn Fn(&str, u64) -> bool, is_administrator: bool) -> Result<RecordBatch> {
         let (now, mut kept, mut cursor) = (now(), vec![], None);
         loop {
             let (mut bytes, next) = self.read(cursor, SLOW);
             bytes.append(&mut kept);
-            let mut rows: Vec<_> = records(&bytes).filter(|record| sees(record.user) && self.is_current(record, now)).collect();
+            let mut rows: Vec<_> =
+                records(&bytes).filter(|record| sees(record.user, record.account) && self.is_current(record, now)).collect();
             rows.sort_by_key(|record| std::cmp::Reverse((record.time, record.id)));
             let rows: Vec<_> = rows.into_iter().take(LATEST).map(|record| shown(record, is_administrator)).collect();
             if next.is_none() {

@@ -27,6 +27,8 @@ pub(super) struct Record<'a> {
     pub errors: u64,
     pub max_nanos: u64,
     pub user: &'a str,
+    /// Tells that user from others that have had the name.
+    pub account: u64,
     pub database: Option<&'a str>,
     pub text: Option<&'a str>,
     pub client: Option<&'a str>,
@@ -46,6 +48,7 @@ impl<'a> Record<'a> {
             write_number(&mut bytes, text.map(|text| text.len() as u64));
             bytes.extend_from_slice(text.unwrap_or_default().as_bytes());
         }
+        write_number(&mut bytes, Some(self.account));
         let (header, body) = bytes.split_at_mut(HEADER);
         header[..4].copy_from_slice(&MAGIC);
         header[4..8].copy_from_slice(&(body.len() as u32).to_le_bytes());
@@ -81,6 +84,7 @@ impl<'a> Record<'a> {
             errors: errors?,
             max_nanos: max_nanos?,
             user: user?,
+            account: read_varint(&mut body).unwrap_or(0).saturating_sub(1),
             database,
             text,
             client,
@@ -140,7 +144,7 @@ mod tests {
     #[test]
     fn damage_loses_only_the_record_that_it_hits() {
         fn record<'a>(id: u64) -> Record<'a> {
-            Record { id, time: 1 << 60, user: "ada", text: Some("é"), memory: Some(0), ..Record::default() }
+            Record { id, time: 1 << 60, user: "ada", account: 7, text: Some("é"), memory: Some(0), ..Record::default() }
         }
         let bytes = [0, 1, 2].map(|id| record(id).encode()).concat();
         let length = bytes.len() / 3;

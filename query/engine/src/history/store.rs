@@ -55,6 +55,7 @@ impl Default for HistoryOptions {
 /// A statement that has ended. Its texts may have secrets.
 pub(crate) struct Finished<'a> {
     pub user: &'a str,
+    pub account: u64,
     pub client: Option<IpAddr>,
     pub database: &'a str,
     pub text: &'a str,
@@ -195,12 +196,12 @@ impl HistoryStore {
         if self.unit(0).bytes == 0 {
             return None;
         }
-        let key = self.hasher.hash_one((finished.user, finished.database, digest::key(finished.shape)));
+        let key = self.hasher.hash_one((finished.user, finished.account, finished.database, digest::key(finished.shape)));
         if !counters.slots.contains_key(&key) {
             drop(counters);
             let (digest, text) = digest::digest(finished.shape);
             let (user, database) = (finished.user.to_owned(), Some(finished.database.to_owned()));
-            let group = Arc::new(Group { user, database, digest: Some(digest), text: Some(text) });
+            let group = Arc::new(Group { user, account: finished.account, database, digest: Some(digest), text: Some(text) });
             counters = shard.lock();
             if counters.slots.len() >= SLOTS {
                 counters.drain(&self.summary);
@@ -253,6 +254,7 @@ impl HistoryStore {
             sequence,
             scanned: ran.map_or([None; 4], |ran| ran.scanned.map(Some)),
             user: finished.user,
+            account: finished.account,
             database: Some(finished.database),
             text: Some(&text),
             client: client.as_deref(),

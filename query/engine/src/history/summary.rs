@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use super::record::Record;
+use crate::authorization::identity::Identity;
 
 /// The length of a period, in microseconds.
 pub(super) const PERIOD: u64 = 300_000_000;
@@ -20,6 +21,7 @@ const BYTES: usize = 4 << 20;
 #[derive(Default, Hash, PartialEq, Eq)]
 pub(super) struct Group {
     pub user: String,
+    pub account: u64,
     pub database: Option<String>,
     pub digest: Option<u64>,
     pub text: Option<String>,
@@ -52,7 +54,7 @@ impl Totals {
 
 #[derive(Default)]
 struct Period {
-    /// By user, in lower case.
+    /// By [`Identity::key`].
     users: HashMap<String, HashMap<Arc<Group>, Totals>>,
     bytes: usize,
 }
@@ -69,21 +71,29 @@ impl Summary {
     pub fn add(&mut self, start: u64, group: &Arc<Group>, totals: &Totals) {
         self.is_dirty = true;
         let period = self.periods.entry(start).or_default();
-        let own = period.users.entry(group.user.to_lowercase()).or_default();
+        let own = period.users.entry(Identity::new(&group.user, group.account).key()).or_default();
         if let Some(known) = own.get_mut(group) {
             known.add(totals);
         } else if own.len() < if period.bytes < BYTES { DIGESTS } else { GUARANTEED } {
             period.bytes += size_of::<(Group, Totals)>() + group.text.as_ref().map_or(0, String::len);
             own.insert(group.clone(), *totals);
         } else {
-            own.entry(Arc::new(Group { user: group.user.clone(), ..Group::default() })).or_default().add(totals);
+            own.entry(Arc::new(Group { user: group.user.clone(), account: group.account, ..Group::default() }))
+                .or_default()
+                .add(totals);
         }
     }
 
     /// Adds a row of [`Summary::encode`].
     pub fn restore(&mut self, record: &Record<'_>) {
         let Record { time, user, database, digest, text, calls, errors, nanos, max_nanos, returned, changed, .. } = *record;
-        let group = Group { user: user.to_owned(), database: database.map(str::to_owned), digest, text: text.map(str::to_owned) };
+        let group = Group {
+            user: user.to_owned(),
+            account: record.account,
+            database: database.map(str::to_owned),
+            digest,
+            text: text.map(str::to_owned),
+        };
         let (memory, is_restricted) = (record.memory.unwrap_or(0), record.is_restricted);
         self.add(time, &Arc::new(group), &Totals { calls, errors, nanos, max_nanos, returned, changed, memory, is_restricted });
     }
@@ -122,5 +132,6 @@ fn encode(time: u64, group: &Group, totals: &Totals) -> Vec<u8> {
     let Totals { calls, errors, nanos, max_nanos, returned, changed, memory, is_restricted } = *totals;
     let numbers = Record { time, calls, errors, nanos, max_nanos, returned, changed, is_restricted, ..Record::default() };
     let (database, text) = (group.database.as_deref(), group.text.as_deref());
-    Record { user: &group.user, database, digest: group.digest, text, memory: Some(memory), ..numbers }.encode()
+    Record { user: &group.user, account: group.account, database, digest: group.digest, text, memory: Some(memory), ..numbers }
+        .encode()
 }

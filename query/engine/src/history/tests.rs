@@ -14,10 +14,12 @@ use super::pages::PageRequest;
 use super::store::{Finished, HistoryOptions, now};
 use super::summary::{DIGESTS, PERIOD};
 use super::{History, without_password};
+use crate::authorization::identity::Identity;
 
 fn run(history: &History, user: &str, text: &str, millis: u64) {
     let finished = Finished {
         user,
+        account: 0,
         client: None,
         database: "stoa",
         text,
@@ -34,7 +36,7 @@ fn run(history: &History, user: &str, text: &str, millis: u64) {
 }
 
 fn values(history: &History, column: &str, viewer: Option<&str>) -> Vec<String> {
-    let (digests, viewer) = (["CALLS", "DIGEST_TEXT"].contains(&column), viewer.map(str::to_owned));
+    let (digests, viewer) = (["CALLS", "DIGEST_TEXT"].contains(&column), viewer.map(|name| Identity::new(name, 0)));
     let (mut request, mut all) =
         (PageRequest { digests, viewer, columns: vec![column.to_owned()], ..PageRequest::default() }, vec![]);
     loop {

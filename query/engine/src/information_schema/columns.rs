@@ -43,23 +43,20 @@ pub(super) fn columns(source: &Source<'_>) -> Rows {
     }
     for table in source.tables()? {
         let keys = table.def.declared_keys();
-        let is_listed = Authorizer { store: &*table.store }.lists_columns(&table.def.name);
-        for (at, column) in table.def.columns.iter().enumerate().filter(|(_, column)| is_listed(&column.name)) {
-            let place = (&*table.database, &*table.def.name);
-            all.push(row(
-                source,
-                place,
-                at as u64 + 1,
-                column.column_type(),
-                &of_table(&table.def, at, super::keys::column_key(&keys, &column.name))?,
-            ));
+        for (at, column) in table.def.columns.iter().enumerate().filter(|(_, column)| table.columns.has(&column.name)) {
+            let mut described = of_table(&table.def, at, super::keys::column_key(&keys, &column.name))?;
+            if !table.columns.has_all() {
+                described.generation.clear();
+            }
+            all.push(row(source, (&table.database, &table.def.name), at as u64 + 1, column.column_type(), &described));
         }
     }
     for (database, name, definition) in source.views()? {
         let store = source.view.store.in_database(&database)?;
         // One whose tables are gone has no columns.
         let Ok(fields) = crate::names::view::view_columns(&definition, &source.view.on(&*store)) else { continue };
-        for (at, field) in (1..).zip(fields) {
+        let listed = Authorizer { store: &*store }.listed_columns(&name);
+        for (at, field) in (1..).zip(fields).filter(|(_, field)| listed.has(&field.name)) {
             let column = Column { name: &field.name, nullable: field.nullable, ..Column::default() };
             all.push(row(source, (&database, &name), at, ColumnType::undeclared(field.ty), &column));
         }

@@ -11,6 +11,7 @@ use stoa_plan::{DataType, Value};
 
 use super::nodes::value;
 use super::{Row, Rows, Source, text, typed};
+use crate::authorization::identity::Identity;
 use crate::history::pages::{PageRequest, PageSource};
 use crate::resource_pools::is_administrator;
 use crate::{Error, Result};
@@ -39,7 +40,7 @@ impl Table {
         let own: PageSource = Arc::new(move |request| own.page(request).ok());
         let mut sources = vec![(coordinators.map(crate::sessions::Coordinators::own_address).unwrap_or_default(), own)];
         sources.extend(coordinators.into_iter().flat_map(crate::sessions::Coordinators::histories));
-        let viewer = (!is_administrator(store)).then(|| store.deployment().user_name());
+        let viewer = (!is_administrator(store)).then(|| Identity::of(store.deployment()));
         let ids = source.wanted.numbers("ID").filter(|_| !digests);
         Table {
             sources,

@@ -39,7 +39,7 @@ pub(super) fn column_key(keys: &[Key], column: &str) -> &'static str {
 pub(super) fn statistics(source: &Source<'_>) -> Rows {
     let mut all = vec![];
     for table in source.tables_with_statistics()? {
-        for key in table.def.declared_keys() {
+        for key in table.keys() {
             all.extend((1..).zip(&key.parts).map(|(at, part)| key_part(&table, &key, at, part)));
         }
     }
@@ -74,16 +74,17 @@ fn key_part(table: &Listed, key: &Key, at: u64, part: &KeyPart) -> Row {
 
 pub(super) fn usage(source: &Source<'_>) -> Rows {
     let mut all = vec![];
-    for Listed { database, def, .. } in source.tables()? {
+    for table in source.tables()? {
+        let Listed { database, def, .. } = &table;
         let row = |key: &str, column: &str, at: u64, referenced: [Value; 4]| -> Row {
-            let names = texts([CATALOG, &database, key, CATALOG, &database, &def.name, spelled(&def, column)]);
+            let names = texts([CATALOG, database, key, CATALOG, database, &def.name, spelled(def, column)]);
             names.into_iter().chain([number(at)]).chain(referenced).collect()
         };
-        for key in def.declared_keys().into_iter().filter(Key::is_unique) {
+        for key in table.keys().into_iter().filter(Key::is_unique) {
             all.extend((1..).zip(key.columns()).map(|(at, column)| row(&key.name, &column, at, [const { Value::Null }; 4])));
         }
-        for key in &def.declarations().foreign_keys {
-            let home = key.database.as_deref().unwrap_or(&database);
+        for key in table.foreign_keys() {
+            let home = key.database.as_deref().unwrap_or(database);
             for (at, (column, referenced)) in (1..).zip(key.columns.iter().zip(&key.parent_columns)) {
                 all.push(row(
                     &key.name,
@@ -100,12 +101,12 @@ pub(super) fn usage(source: &Source<'_>) -> Rows {
 pub(super) fn referential(source: &Source<'_>) -> Rows {
     let mut all = vec![];
     let visible = Source { view: source.view, wanted: &Wanted::default() }.tables()?;
-    let by_name: HashMap<_, _> =
-        visible.iter().map(|table| ((&*table.database, table.def.name.to_lowercase()), &table.def)).collect();
-    for Listed { database, def, .. } in &visible {
-        for key in &def.declarations().foreign_keys {
+    let by_name: HashMap<_, _> = visible.iter().map(|table| ((&*table.database, table.def.name.to_lowercase()), table)).collect();
+    for table in &visible {
+        let Listed { database, def, .. } = table;
+        for key in table.foreign_keys() {
             let home = key.database.as_deref().unwrap_or(database);
-            let keys = by_name.get(&(home, key.parent.to_lowercase())).map(|parent| parent.declared_keys()).unwrap_or_default();
+            let keys = by_name.get(&(home, key.parent.to_lowercase())).map(|parent| parent.keys()).unwrap_or_default();
             let referenced = keys.into_iter().find(|other| other.starts_with(&key.parent_columns));
             let mut row = texts([CATALOG, database, &key.name, CATALOG, home]).to_vec();
             row.push(referenced.map_or(Value::Null, |key| text(key.name)));
@@ -118,15 +119,16 @@ pub(super) fn referential(source: &Source<'_>) -> Rows {
 
 pub(super) fn constraints(source: &Source<'_>) -> Rows {
     let mut all = vec![];
-    for Listed { database, def, .. } in source.tables()? {
+    for table in source.tables()? {
+        let Listed { database, def, .. } = &table;
         let row = |name: &str, kind: &str, enforced: bool| -> Row {
-            texts([CATALOG, &database, name, &database, &def.name, kind]).into_iter().chain([yes_no(enforced)]).collect()
+            texts([CATALOG, database, name, database, &def.name, kind]).into_iter().chain([yes_no(enforced)]).collect()
         };
-        for key in def.declared_keys().into_iter().filter(Key::is_unique) {
+        for key in table.keys().into_iter().filter(Key::is_unique) {
             all.push(row(&key.name, if key.is_primary() { "PRIMARY KEY" } else { "UNIQUE" }, key.is_built()));
         }
-        all.extend(def.declarations().foreign_keys.iter().map(|key| row(&key.name, "FOREIGN KEY", false)));
-        all.extend(def.checks.iter().map(|check| row(&check.name, "CHECK", true)));
+        all.extend(table.foreign_keys().map(|key| row(&key.name, "FOREIGN KEY", false)));
+        all.extend(table.checks().iter().map(|check| row(&check.name, "CHECK", true)));
     }
     Ok(all)
 }
@@ -138,7 +140,7 @@ pub(super) fn checks(source: &Source<'_>) -> Rows {
         let row = |check: &stoa_columnstore::Check| {
             texts([CATALOG, &table.database, &check.name, &in_backquotes(&check.condition, true)]).to_vec()
         };
-        table.def.checks.iter().map(row).collect::<Vec<Row>>()
+        table.checks().iter().map(row).collect::<Vec<Row>>()
     };
     Ok(tables.iter().flat_map(of_table).collect())
 }

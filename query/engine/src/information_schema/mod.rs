@@ -29,12 +29,14 @@ mod users;
 
 use std::sync::Arc;
 
-use stoa_columnstore::TableDef;
+use stoa_columnstore::{Check, TableDef};
 use stoa_plan::names::TableName;
+use stoa_plan::types::declarations::{ForeignKey, Key};
 use stoa_plan::{Collation, DataType, Value};
 use stoa_sql::{SystemTable, Wanted};
 
 use crate::authorization::row_policies::restricts;
+use crate::authorization::{Authorizer, ListedColumns};
 use crate::names::kinds::is_listed;
 use crate::names::view::View;
 use crate::{Result, Store};
@@ -143,9 +145,23 @@ struct Listed {
     database: String,
     store: Arc<dyn Store>,
     def: Arc<TableDef>,
+    columns: ListedColumns,
 }
 
 impl Listed {
+    /// The keys that the user may know.
+    fn keys(&self) -> Vec<Key> {
+        self.def.declared_keys().into_iter().filter(|key| self.columns.has_key(key)).collect()
+    }
+
+    fn foreign_keys(&self) -> impl Iterator<Item = &ForeignKey> {
+        self.def.declarations().foreign_keys.iter().filter(|key| self.columns.has_each(&key.columns))
+    }
+
+    fn checks(&self) -> &[Check] {
+        if self.columns.has_all() { &self.def.checks } else { &[] }
+    }
+
     /// Its number of rows, unless row policies may hide some.
     fn rows(&self) -> Option<u64> {
         let rows = || self.store.statistics(&self.def.name).map_or(0, |statistics| statistics.rows);
@@ -168,14 +184,22 @@ impl Source<'_> {
         {
             let database = self.view.store.database_name().to_owned();
             let def = Arc::new(TableDef { name: TableName::decode(name).table.to_owned(), ..TableDef::clone(&def) });
-            return Ok(vec![Listed { store: self.view.store.in_database(&database)?, database, def }]);
+            return Ok(vec![Listed {
+                store: self.view.store.in_database(&database)?,
+                database,
+                def,
+                columns: ListedColumns::default(),
+            }]);
         }
         let mut all = vec![];
         for (database, store) in self.databases()? {
             let mut tables = store.tables();
             tables.retain(|def| self.may_want(&def.name) && is_listed(&*store, &def.name));
             tables.sort_by(|a, b| a.name.cmp(&b.name));
-            all.extend(tables.into_iter().map(|def| Listed { database: database.clone(), store: store.clone(), def }));
+            for def in tables {
+                let columns = Authorizer { store: &*store }.listed_columns(&def.name);
+                all.push(Listed { database: database.clone(), store: store.clone(), def, columns });
+            }
         }
         Ok(all)
     }

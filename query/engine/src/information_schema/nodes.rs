@@ -9,6 +9,7 @@ use stoa_plan::Value;
 
 use super::{Row, Rows, Source, number, text, typed};
 use crate::authorization::row_policies::{is_restricted, restricted_table};
+use crate::authorization::{Authorizer, ListedColumns};
 use crate::names::kinds::is_listed;
 use crate::{NodeRows, Store};
 
@@ -67,14 +68,17 @@ fn stored(source: &Source<'_>, detail: StorageDetail, columns: &'static str) -> 
     let (databases, mut all) = (source.wanted.texts("DATABASE_NAME"), vec![]);
     let is_wanted = |name: &String| databases.is_empty() || databases.iter().any(|wanted| wanted.eq_ignore_ascii_case(name));
     for (database, store) in source.databases()?.into_iter().filter(|(name, _)| is_wanted(name)) {
-        let mut known: HashMap<String, Sight> = HashMap::new();
+        let mut known: HashMap<String, (Sight, ListedColumns)> = HashMap::new();
         for node in store.storage(&request)? {
             let (taken, names) = (Taken::new(&node, columns), node.rows.column_by_name("TABLE_NAME"));
             for at in 0..node.rows.num_rows() {
                 let Value::Str(name) = names.map_or(Value::Null, |names| value(names, at)) else { continue };
-                let sight = *known.entry(name).or_insert_with_key(|name| Sight::of(&*store, name));
-                if sight != Sight::Nothing {
-                    all.push(taken.row(at, Some((&database, sight))));
+                let authorizer = Authorizer { store: &*store };
+                let (sight, listed) =
+                    known.entry(name).or_insert_with_key(|name| (Sight::of(&*store, name), authorizer.listed_columns(name)));
+                let column = node.rows.column_by_name("COLUMN_NAME").map(|names| value(names, at));
+                if *sight != Sight::Nothing && !matches!(column, Some(Value::Str(column)) if !listed.has(&column)) {
+                    all.push(taken.row(at, Some((&database, *sight))));
                 }
             }
         }

@@ -20,6 +20,8 @@ struct Routine {
     database_collation: &'static str,
     name: String,
     function: FunctionDefinition,
+    /// SHOW CREATE FUNCTION is allowed.
+    shows_body: bool,
 }
 
 fn database_collation(view: &View<'_>, store: &dyn Store) -> &'static str {
@@ -34,7 +36,9 @@ fn listed(source: &Source<'_>) -> Result<Vec<Routine>> {
             if let Some(name) = function_name(&key).filter(|_| store.deployment().lists(&key)) {
                 let (function, database_collation) =
                     (FunctionDefinition::decode(&stored)?, database_collation(source.view, &*store));
-                let routine = Routine { database: database.clone(), database_collation, name: name.to_owned(), function };
+                let shows_body = store.deployment().check_read(&key).is_ok();
+                let routine =
+                    Routine { database: database.clone(), database_collation, name: name.to_owned(), function, shows_body };
                 functions.insert(name.to_lowercase(), routine);
             }
         }
@@ -73,11 +77,11 @@ fn connection_collation(function: &FunctionDefinition) -> &'static str {
 }
 
 pub(super) fn routines(source: &Source<'_>) -> Rows {
-    let row = |Routine { database, database_collation, name, function }: Routine| {
+    let row = |Routine { database, database_collation, name, function, shows_body }: Routine| {
         let mut row = texts([&name, CATALOG, &database, &name, "FUNCTION"]).to_vec();
         row.extend(type_values(source, function.returns.as_ref()));
-        let body = format!("RETURN {}", in_backquotes(&function.body, false));
-        row.extend([text("SQL"), text(body), Value::Null, text("SQL"), text("SQL"), yes_no(function.is_deterministic)]);
+        let body = if shows_body { text(format!("RETURN {}", in_backquotes(&function.body, false))) } else { Value::Null };
+        row.extend([text("SQL"), body, Value::Null, text("SQL"), text("SQL"), yes_no(function.is_deterministic)]);
         let security = if function.as_invoker { "INVOKER" } else { "DEFINER" };
         row.extend([text(function.data_access.unwrap_or("CONTAINS SQL")), Value::Null, text(security), Value::Null, Value::Null]);
         let collation = connection_collation(&function);

@@ -7,6 +7,8 @@ use stoa_sql::internal::{StoredSql, written_condition};
 use stoa_sql::{Zone, backquote_identifier, in_backquotes};
 
 use super::{Listed, Rows, Source, text};
+use crate::Store;
+use crate::authorization::row_policies::restricts;
 use crate::resource_pools::is_administrator;
 
 pub(super) const COLUMNS: &str = "TABLE_SCHEMA TABLE_NAME POLICY_NAME POLICY_TYPE POLICY_CONDITION APPLIES_TO TIME_ZONE";
@@ -55,4 +57,24 @@ pub(crate) fn create_statement(def: &TableDef, policy: &RowPolicy, mysql: bool, 
     let [name, table] = [policy.name.as_str(), table_name(def)].map(backquote_identifier);
     let grantees = applies_to(policy, backquote_identifier);
     format!("CREATE ROW POLICY {name} ON {table} AS {} USING ({condition}) TO {grantees}", kind(policy))
+}
+
+/// The clauses that end SHOW CREATE TABLE, so that a dump keeps the policies. For a user who may not see those, a placeholder hides all
+/// rows of the restored table.
+pub(crate) fn table_clauses(store: &dyn Store, def: &TableDef, mysql: bool) -> String {
+    let (name, condition, zone) = ("not_shown".to_owned(), "false".to_owned(), Zone::UTC.name());
+    let placeholder = [RowPolicy { name, condition, zone, all_except: true, ..RowPolicy::default() }];
+    let string = |text: &str| {
+        let text = text.replace('\'', "''");
+        // Other servers skip the clause as a comment, which the string must neither end nor nest.
+        if mysql { text.replace('\\', "\\\\").replace("*/", "*\\/").replace("/*", "/\\*") } else { text }
+    };
+    let clause = |policy: &RowPolicy| {
+        let (name, grantees) = (backquote_identifier(&policy.name), applies_to(policy, backquote_identifier));
+        let (condition, zone) = (string(&policy.condition), &policy.zone);
+        let clause = format!("ROW POLICY {name} AS {} USING '{condition}' TIME ZONE '{zone}' TO {grantees}", kind(policy));
+        if mysql { super::create::ours(&clause) } else { format!(" {clause}") }
+    };
+    let policies = if restricts(store, def) { &placeholder[..] } else { def.row_policies() };
+    policies.iter().map(clause).collect()
 }

@@ -1,8 +1,9 @@
 //! Databases, tables and views.
 
 use stoa_plan::Value;
+use stoa_plan::names::qualified;
 use stoa_sql::internal::StoredSql;
-use stoa_sql::{ShowFilter, Shown};
+use stoa_sql::{Show, ShowFilter, Shown, Statement};
 
 use super::{CATALOG, CHARACTERS, COLLATION, NAME, Rows, Source, TABLES as SYSTEM, collation_name, number, text, texts};
 use crate::information_schema::next_value::next_auto_increment;
@@ -95,6 +96,8 @@ pub(super) fn views(source: &Source<'_>) -> Rows {
     let row = |(database, name, definition): (String, String, String)| {
         let view = StoredSql::decode(&definition);
         let (security, definition) = (if view.as_invoker { "INVOKER" } else { "DEFINER" }, super::create::view_query(view, true));
+        let show = Statement::Show(Show { table: Some(qualified(&database, &name)), ..Show::all(Shown::CreateView) });
+        let definition = if source.view.store.deployment().check(&show).is_ok() { definition } else { String::new() };
         texts([CATALOG, &database, &name, &definition, "NONE", "NO", "root@%", security, CHARACTERS, COLLATION]).to_vec()
     };
     Ok(source.views()?.into_iter().map(row).collect())

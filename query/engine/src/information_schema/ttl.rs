@@ -9,8 +9,8 @@ use super::{Listed, Rows, Source, text, texts};
 pub(super) const TABLE_TTL: &str = "TABLE_SCHEMA TABLE_NAME COLUMN_NAME TTL_INTERVAL TIME_ZONE STATE PAUSE_REASON";
 
 pub(super) fn table_ttl(source: &Source<'_>) -> Rows {
-    let row = |Listed { database, def, .. }: Listed| {
-        let ttl = def.ttl()?;
+    let row = |Listed { database, def, columns, .. }: Listed| {
+        let ttl = def.ttl().filter(|ttl| columns.has(&def.columns[ttl.column as usize].name))?;
         let (column, interval) = (&def.columns[ttl.column as usize].name, format!("{} {}", ttl.count, ttl.unit));
         let state = if ttl.paused.is_some() { "paused" } else { "active" };
         let mut row = texts([&database, &def.name, column, &interval, zone(ttl), state]).to_vec();

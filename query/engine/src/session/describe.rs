@@ -53,8 +53,8 @@ pub(crate) fn describe(queries: &Queries, name: &str) -> Result<Outcome> {
         return text_table(&["Field", "Type", "Null", "Key"], &rows);
     }
     let table = queries.names().described(name)?;
-    let is_listed = queries.names().authorizer().lists_columns(&table.name);
-    for (i, column) in table.columns.iter().enumerate().filter(|(_, column)| is_listed(&column.name)) {
+    let listed = queries.names().authorizer().listed_columns(&table.name);
+    for (i, column) in table.columns.iter().enumerate().filter(|(_, column)| listed.has(&column.name)) {
         let in_key = |key: &[u32], word: &'static str| if key.contains(&(i as u32)) { Some(word) } else { None };
         let unique =
             table.unique_keys.iter().map(|key| in_key(&key.columns, if key.name == "PRIMARY" { "PRIMARY" } else { "UNIQUE" }));

@@ -233,6 +233,7 @@ fn create(queries: &Queries, what: Shown, name: &str) -> Result<Outcome> {
         queries.cx().client.mysql,
         queries.cx().variables.zone(),
     )?;
+    let text = text + &information_schema::row_policies::table_clauses(queries.store(), &def, queries.cx().client.mysql);
     text_table(&["Table", "Create Table"], &[[plain.to_owned(), text]])
 }
 

@@ -28,6 +28,8 @@ const LEASE_EXPIRED: &str = "its named locks or table locks expired while its co
 #[derive(Default)]
 pub struct Activity {
     user: String,
+    /// Tells its user from others that have had the name.
+    pub(crate) account: u64,
     client: OnceLock<Client>,
     state: Mutex<State>,
     /// Signalled when a statement ends.
@@ -207,8 +209,8 @@ impl Activity {
 }
 
 impl Activity {
-    pub(super) fn of(user: String) -> Activity {
-        Activity { user, ..Activity::default() }
+    pub(super) fn of(user: String, account: u64) -> Activity {
+        Activity { user, account, ..Activity::default() }
     }
 
     /// `None` without a client.
@@ -261,6 +263,7 @@ impl Activity {
     pub(crate) fn finished<'a>(&'a self, store: &'a dyn Store, text: &'a str, shape: &'a Shape, time: Duration) -> Finished<'a> {
         Finished {
             user: &self.user,
+            account: self.account,
             client: self.address(),
             database: store.database_name(),
             text,
@@ -379,6 +382,7 @@ impl Activity {
         (is_connected || !running.is_empty() || !transactions.is_empty()).then(|| SessionReport {
             id,
             user: self.user().to_owned(),
+            account: Some(self.account),
             host: self.host(),
             database,
             idle,

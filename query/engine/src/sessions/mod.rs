@@ -16,6 +16,7 @@ use stoa_exec::CancelToken;
 
 use self::registry::Registry;
 use self::report::{Kill, KillOutcome, KillScope, LockKind, SessionReport, StatementReport};
+use crate::authorization::identity::Identity;
 use crate::{Activity, ClientProcess, ClusterStore, Error, Outcome, Result, Store, TableLocks, process_table};
 
 const SILENT: &str = "(this coordinator is not responding: its statements are unknown)";
@@ -84,22 +85,29 @@ impl<'a> Sessions<'a> {
         all
     }
 
-    /// The session's user, unless it may end the sessions of all users.
-    #[must_use]
-    pub fn restricted_user(&self) -> Option<String> {
-        self.deployment.auth_context().filter(|auth| !auth.is_administrator()).map(|auth| auth.user.to_owned())
+    /// The session's account, unless it may end the sessions of all users.
+    fn restricted_user(&self) -> Option<Identity> {
+        self.deployment.auth_context().filter(|auth| !auth.is_administrator()).map(|auth| auth.identity())
     }
 
-    /// Whether the user may end the sessions of a user.
+    /// The user's request to end a session or a statement.
+    #[must_use]
+    pub fn kill_request(&self, id: u64, scope: KillScope) -> Kill {
+        let (user, account) = self.restricted_user().map(|own| (own.name, own.account)).unzip();
+        Kill { id, scope, user, account }
+    }
+
+    /// Whether the user may end sessions under a name. [`Sessions::kill`] also compares their accounts.
     #[must_use]
     pub fn may_end(&self, user: &str) -> bool {
-        self.deployment.check_login().is_ok() && self.restricted_user().is_none_or(|own| own.eq_ignore_ascii_case(user))
+        self.deployment.check_login().is_ok() && self.restricted_user().is_none_or(|own| own.is(user, None))
     }
 
     /// Whether the user may see more of a session than its ID.
     #[must_use]
     pub fn may_see(&self, session: &SessionReport) -> bool {
-        session.id == 0 || self.deployment.auth_context().is_none_or(|auth| auth.is_user(&session.user) || auth.sees_all_users())
+        let auth = self.deployment.auth_context().filter(|_| session.id != 0);
+        auth.is_none_or(|auth| auth.identity().is(&session.user, session.account) || auth.sees_all_users())
     }
 
     pub(crate) fn visible(&self) -> Vec<SessionReport> {
@@ -136,7 +144,7 @@ impl<'a> Sessions<'a> {
     /// If that coordinator does not answer, or the user was dropped.
     pub fn kill(&self, id: u64, scope: KillScope, cancel: &CancelToken) -> Result<KillOutcome> {
         self.deployment.check_login()?;
-        let kill = Kill { id, scope, user: self.restricted_user() };
+        let kill = self.kill_request(id, scope);
         match (self.registry.kill(&kill, cancel), self.deployment.coordinators()) {
             (KillOutcome::Unknown, Some(others)) => others.kill_remote(&kill),
             (outcome, _) => Ok(outcome),

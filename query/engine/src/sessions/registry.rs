@@ -11,6 +11,7 @@ use super::activity::Activity;
 use super::ids;
 use super::report::{Kill, KillOutcome, KillScope};
 use crate::ClientProcess;
+use crate::authorization::identity::Identity;
 
 /// How long KILL waits for the locks of a session to be released, so that the next statement finds them free.
 const RELEASE_WAIT: Duration = Duration::from_millis(500);
@@ -33,8 +34,8 @@ fn next(count: &AtomicU64) -> u64 {
 
 impl Registry {
     /// Adds a session, which stays until its entry is dropped.
-    pub(crate) fn add(&self, user: String) -> Arc<Activity> {
-        let (activity, mut sessions) = (Arc::new(Activity::of(user)), self.sessions.lock());
+    pub(crate) fn add(&self, user: String, account: u64) -> Arc<Activity> {
+        let (activity, mut sessions) = (Arc::new(Activity::of(user, account)), self.sessions.lock());
         // Sessions that ended go whenever the list would grow.
         if sessions.len() == sessions.capacity() {
             sessions.retain(|session| session.strong_count() > 0);
@@ -89,10 +90,10 @@ impl Registry {
     }
 
     /// Calls `connect` unless the user has `limit` other sessions with a client; 0 is no limit. Returns whether it did.
-    pub(crate) fn connect_within(&self, limit: u32, (user, id): (&str, u32), connect: impl FnOnce()) -> bool {
-        let (_connecting, user) = ((limit > 0).then(|| self.connecting.lock()), user.to_lowercase());
+    pub(crate) fn connect_within(&self, limit: u32, (user, id): (&Identity, u32), connect: impl FnOnce()) -> bool {
+        let _connecting = (limit > 0).then(|| self.connecting.lock());
         let counts = |session: &&Arc<Activity>| {
-            session.is_connected() && session.id() != Some(id) && session.user().to_lowercase() == user
+            session.is_connected() && session.id() != Some(id) && user.is(session.user(), Some(session.account))
         };
         (limit == 0 || self.all().iter().filter(counts).count() < limit as usize).then(connect).is_some()
     }
@@ -125,7 +126,9 @@ impl Registry {
 
     /// Ends a session or a statement of this process. `cancel` is the token of the KILL itself.
     pub fn kill(&self, kill: &Kill, cancel: &CancelToken) -> KillOutcome {
-        let is_allowed = |session: &Activity| kill.user.as_ref().is_none_or(|user| user.eq_ignore_ascii_case(session.user()));
+        let is_allowed = |session: &Activity| {
+            kill.user.as_ref().is_none_or(|user| Identity::new(session.user(), session.account).is(user, kill.account))
+        };
         let (session, statement) = match self.find(kill.id).filter(|session| !session.is_gone()) {
             Some(session) if is_allowed(&session) => (session, None),
             Some(_) => return KillOutcome::Denied,

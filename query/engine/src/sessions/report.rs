@@ -15,6 +15,8 @@ pub struct SessionReport {
     pub id: u64,
     /// Its user.
     pub user: String,
+    /// Tells that user from others that have had the name. Older coordinators do not report it.
+    pub account: Option<u64>,
     /// The address of its client.
     pub host: String,
     /// The address of its coordinator; empty outside a cluster.
@@ -90,6 +92,9 @@ pub struct Kill {
     pub scope: KillScope,
     /// The user that it must belong to; `None`: any.
     pub user: Option<String>,
+    /// As [`SessionReport::account`].
+    #[serde(default)]
+    pub account: Option<u64>,
 }
 
 /// What KILL ends.

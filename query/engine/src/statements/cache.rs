@@ -84,6 +84,7 @@ impl Queries {
             Requirement::Columns(name, columns) => {
                 authorizer.readable_columns(name).is_none_or(|readable| columns.iter().all(|column| readable.contains(column)))
             }
+            Requirement::Hidden(name, hides) => authorizer.hides(name.as_deref()) == *hides,
             Requirement::Lock(name) => authorizer.check_lock(name).is_ok(),
             Requirement::Policies(name, applied) => self.has_policies(name, applied.as_deref()),
         })

@@ -119,6 +119,15 @@ impl Catalog for WithFiles<'_> {
         readable
     }
 
+    fn hides(&self, table: Option<&str>) -> bool {
+        if table.is_some_and(|table| !self.is_stored(table)) {
+            return false;
+        }
+        let hides = Authorizer { store: self.view.store }.hides(table);
+        self.queries.note(|notes| notes.requirements.extend([Requirement::Hidden(table.map(str::to_owned), hides)]));
+        hides
+    }
+
     fn current_role(&self) -> String {
         self.view.store.deployment().auth_context().map_or_else(|| "NONE".to_owned(), |auth| current_role(&auth))
     }

@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use arrow::datatypes::SchemaRef;
+use stoa_catalog::Privilege;
 use stoa_columnstore::TableDef;
 use stoa_error::Cause;
 use stoa_exec::{CancelToken, ResultSink};
@@ -23,6 +24,8 @@ use stoa_sql::{Copy, CopyFrom, Dialect, FileOptions, OnDuplicate, QueryText};
 
 use super::Writes;
 use super::stream::WriteStream;
+use super::withheld::withheld;
+use crate::authorization::account::Account;
 use crate::context::client::ClientFiles;
 use crate::file_tables::file_options;
 use crate::names::files::or_cancelled;
@@ -36,7 +39,10 @@ pub(crate) const KEY_RETENTION_DAYS: u32 = 7;
 pub(crate) fn copy(writes: &Writes, copy: &Copy, dialect: Dialect, cancel: &CancelToken) -> Result<String> {
     match copy {
         Copy::To { query, path, options } => write(writes, query, &writes.names().file_access()?.target(path)?, options, cancel),
-        Copy::From(from) => read(writes, from, dialect, cancel).map_err(|error| or_cancelled(error, cancel)),
+        Copy::From(from) => {
+            let def = writes.names().existing(&from.table)?;
+            read(writes, &def, from, dialect, cancel).map_err(|error| withheld(writes, &def, false, or_cancelled(error, cancel)))
+        }
     }
 }
 
@@ -70,8 +76,7 @@ fn write(writes: &Writes, query: &QueryText, path: &Path, options: &FileOptions,
 }
 
 /// The rows of files into a table: all or none.
-fn read(writes: &Writes, copy: &CopyFrom, dialect: Dialect, cancel: &CancelToken) -> Result<String> {
-    let def = writes.names().existing(&copy.table)?;
+fn read(writes: &Writes, def: &Arc<TableDef>, copy: &CopyFrom, dialect: Dialect, cancel: &CancelToken) -> Result<String> {
     let is_left_out = |name: &String| name.starts_with('@');
     if let Some(name) = copy.columns.iter().find(|name| def.ordinal(name).is_none() && !is_left_out(name)) {
         return Err(Error::Known(Cause::NoColumn, format!("column '{name}' does not exist in table '{}'", def.name)));
@@ -84,15 +89,24 @@ fn read(writes: &Writes, copy: &CopyFrom, dialect: Dialect, cancel: &CancelToken
         writes.names().file_access()?.expand(&copy.path, &stop)?
     };
     let named = if writes.cx().client.mysql && copy.load_data { as_mysql(&copy.options) } else { copy.options.clone() };
-    let given = Options { cancel: stop, ..file_options(&named)? };
+    let mut given = Options { cancel: stop, ..file_options(&named)? };
+    let auth = writes.store().deployment().auth_context();
+    let refusal = auth.and_then(|auth| auth.check_columns(Privilege::Insert, &def.name, &[]).err());
+    let column_privileges = refusal.filter(|error| error.cause() == Cause::ColumnDenied).map(|error| error.to_string());
+    if let Some(missing) = &column_privileges
+        && given.hive_partitioning.replace(false) == Some(true)
+    {
+        return Err(Error::Denied(format!("{missing}, which hive_partitioning requires")));
+    }
     let load = Load {
-        def: &def,
+        def,
         columns: &copy.columns,
         paths,
         options: given.for_reading().map_err(Error::Invalid)?,
         of_client,
         body: None,
         casts: writes.cx().casts(dialect),
+        column_privileges,
     };
     if let Some(uploading) = uploading {
         return upload::read(writes, load, copy, uploading, cancel).map(|()| String::new());
@@ -195,6 +209,8 @@ struct Load<'a> {
     paths: Vec<PathBuf>,
     options: Options,
     casts: CastRules,
+    /// Why only the listed columns may be loaded, if the user lacks INSERT on others.
+    column_privileges: Option<String>,
     /// Where the file is if it is the client's.
     of_client: Option<&'a ClientFiles>,
     /// The content of the one file, if it is an upload.
@@ -206,6 +222,16 @@ impl Load<'_> {
         Ok(Table { order: (!self.columns.is_empty()).then(|| self.columns.to_vec()), ..file_table(self.def, false)? })
     }
 
+    /// Only delimited text has options, and only it follows the column list. Other formats name their own columns.
+    fn checked(&self, source: Source) -> Result<Source> {
+        match &self.column_privileges {
+            Some(missing) if source.options().is_none() => {
+                Err(Error::Denied(format!("{missing}, so it can load only CSV and TSV")))
+            }
+            _ => Ok(source.with_casts(self.casts)),
+        }
+    }
+
     /// Hands on all rows; how many were left out, and where they are.
     fn run(&self, rows: &mut dyn Rows) -> Result<Option<(u64, PathBuf)>> {
         let target = self.target()?;
@@ -213,18 +239,18 @@ impl Load<'_> {
         let threads = std::thread::available_parallelism().map_or(1, usize::from);
         if let (Some(body), [path]) = (self.body, &self.paths[..]) {
             let sink = &mut FileRows { rows, path, rejected: &mut rejected };
-            body.with_source(path, &self.options, &target, |source| source.with_casts(self.casts).read(&target, threads, sink))?;
+            body.with_source(path, &self.options, &target, |source| self.checked(source)?.read(&target, threads, sink))?;
             return Ok(None);
         }
         if let (Some(files), [name]) = (self.of_client, &self.paths[..]) {
             let input = files(&name.to_string_lossy()).map_err(|error| Error::Invalid(format!("{}: {error}", name.display())))?;
-            let source = Source::of_stream(input, name, &self.options, Some(&target))?.with_casts(self.casts);
+            let source = self.checked(Source::of_stream(input, name, &self.options, Some(&target))?)?;
             source.read(&target, threads, &mut FileRows { rows, path: name, rejected: &mut rejected })?;
             return Ok(rejected.finish()?);
         }
         for (path, constants) in Files::constants(&self.paths, &self.options) {
             let target = target.with_cast_folders(constants, self.casts).map_err(stoa_exec::Error::from)?;
-            let source = Source::open(path, &self.options, Some(&target), Arc::new(|_| ()))?.with_casts(self.casts);
+            let source = self.checked(Source::open(path, &self.options, Some(&target), Arc::new(|_| ()))?)?;
             source.read(&target, threads, &mut FileRows { rows: &mut *rows, path, rejected: &mut rejected })?;
         }
         Ok(rejected.finish()?)

@@ -19,6 +19,7 @@ pub(crate) mod sequences;
 pub(crate) mod stream;
 pub(crate) mod streamed;
 pub(crate) mod target;
+mod withheld;
 
 use std::sync::Arc;
 

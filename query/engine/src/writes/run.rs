@@ -26,6 +26,7 @@ use super::returning::Returned;
 use super::row_check::RowChecker;
 use super::streamed::{self, Take};
 use super::target::{Target, check_same};
+use super::withheld::withheld;
 use crate::plan_cache::{Body, Invocation};
 use crate::store::small_write::{SmallOutcome, SmallRun, SmallSource};
 use crate::transaction::lock_waits::within;
@@ -61,6 +62,8 @@ pub(crate) fn run(
     cancel: &CancelToken,
 ) -> Result<Outcome> {
     let outcome = Execution { writes, plan, values, rows, cancel, check: None }.run();
+    let updates = matches!(plan.verb, Verb::Update | Verb::Merge | Verb::Insert(OnDuplicate::Update));
+    let outcome = outcome.map_err(|error| withheld(writes, plan.def(), updates, error));
     // The rows of a join have no position in its source.
     if plan.verb == Verb::Merge { outcome.map_err(Error::without_row) } else { outcome }
 }

@@ -20,8 +20,8 @@ pub(super) struct Columns {
     pub(super) stored: Vec<Range<u32>>,
     /// The SERIES TIMESTAMP columns among them.
     pub(super) series: Vec<ColumnId>,
-    /// The first columns of the scans whose row policies are not all evaluated by the scan itself.
-    pub(super) filtered_later: Vec<ColumnId>,
+    /// Whether something other than a scan removes rows that the session may not see.
+    pub(super) has_hidden_rows: bool,
     pub(super) lineages: Lineages,
     /// The scanned columns that have a default.
     pub(super) defaults: HashMap<ColumnId, TableColumn>,

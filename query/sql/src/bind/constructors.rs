@@ -27,7 +27,7 @@ impl Expressions<'_, '_> {
         if fields.is_empty() {
             return Ok(None);
         }
-        fields.iter().try_for_each(|(_, value)| self.columns.check_readable(value))?;
+        fields.iter().try_for_each(|(_, value)| self.columns.check_readable(value, &[]))?;
         if fields.iter().any(|(_, value)| as_struct(value.data_type())) {
             return self.functions().structure(fields).map(Some);
         }

@@ -12,6 +12,7 @@ use super::scope::{Clause, Scope, Visible};
 use super::with::renamed;
 use super::{Namespace, Queries, Relation, clauses, column, extended, single_row, summary, table_functions};
 use crate::error::nearest;
+use crate::search_path::SearchPath;
 use crate::token::folded;
 use crate::{SqlError, SystemTable, TableInfo};
 
@@ -271,6 +272,9 @@ impl Queries<'_, '_> {
             self.columns.unique_keys.push((key, fields.iter().map(|field| field.id).collect()));
         }
         self.columns.lineages.note_table(&info.name, ordinals, &fields);
+        if self.namespace.search_path == SearchPath::StoredView && self.namespace.filtered.is_empty() {
+            self.namespace.stored_scans.push(info.name.clone());
+        }
         let scan = info.scan(columns);
         self.note_scan(&scan);
         Relation { plan: extended(Plan::new(Node::Scan(scan)), intervals), columns: fields }

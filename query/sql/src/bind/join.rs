@@ -9,7 +9,7 @@ use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Field, Join, JoinKind, Node,
 use super::from::Source;
 use super::operators::balanced;
 use super::scope::{Clause, Scope, Visible, Waiting, matches};
-use super::{Conversions, Plans, Queries, asof, common_type};
+use super::{Columns, Conversions, Plans, Queries, asof, common_type};
 use crate::SqlError;
 use crate::error::did_you_mean;
 use crate::token::folded;
@@ -276,12 +276,13 @@ fn shared_names(left: &[Visible], right: &[Visible], ignores_case: bool) -> Vec<
 }
 
 /// The only column of a name on one side of a join.
-fn common<'v>(name: &Ident, side: &'v [Visible]) -> Result<&'v Visible, SqlError> {
+fn common<'v>(columns: &Columns, name: &Ident, side: &'v [Visible]) -> Result<&'v Visible, SqlError> {
     let found: Vec<&Visible> = side.iter().filter(|column| column.bare && matches(name, &column.name)).collect();
     match found[..] {
         [column] => Ok(column),
         [] => {
-            let near = did_you_mean(&name.value, side.iter().map(|column| column.name.as_str()));
+            let readable = side.iter().filter(|column| columns.is_readable(&column.value));
+            let near = did_you_mean(&name.value, readable.map(|column| column.name.as_str()));
             let message = format!("column '{}' does not exist on one side of the join{near}", folded(name));
             Err(SqlError::at(message, name.span.start).because(Cause::NoColumn))
         }
@@ -302,10 +303,10 @@ fn equated(
 ) -> Result<(Option<Expr>, Vec<Visible>), SqlError> {
     let (mut condition, mut columns) = (vec![], vec![]);
     for (at, name) in names.iter().enumerate() {
-        let (ours, theirs) = (common(name, left)?, common(name, right)?);
+        let (ours, theirs) = (common(rules.columns, name, left)?, common(rules.columns, name, right)?);
         // The last column of an ASOF JOIN is its order, unless a MATCH_CONDITION gives that.
         let op = if how.nearest == Some(None) && at + 1 == names.len() { BinaryOp::GtEq } else { BinaryOp::Eq };
-        [ours, theirs].iter().try_for_each(|column| rules.columns.check_readable(&column.value))?;
+        [ours, theirs].iter().try_for_each(|column| rules.columns.check_readable(&column.value, std::slice::from_ref(name)))?;
         condition.push(rules.compared(op, ours.value.clone(), theirs.value.clone())?);
         let value = match how.kind {
             JoinKind::Right | JoinKind::RightSemi | JoinKind::RightAnti => theirs.value.clone(),

@@ -43,6 +43,7 @@ mod fields;
 mod formats;
 mod from;
 mod grouping;
+mod hidden_rows;
 mod intervals;
 mod join;
 mod json;
@@ -145,7 +146,7 @@ pub use row_query::{ColumnReference, RowQuery, RowScope, RowSelection, RowValue,
 pub use sharing::{Sharing, literal_bytes};
 
 pub use spelling_reference::{SPELLINGS, Spelling};
-pub use sql_functions::{CheckedFunction, check_function};
+pub use sql_functions::{CheckedFunction, calls_sql_function, check_function, function_misfit};
 pub use view_text::{bind_stored_view, bind_view, check_stored_view, relocatable_view_text, temporary_view_text, view_text};
 
 use crate::parse::clauses;
@@ -364,11 +365,10 @@ impl<'a> Binder<'a> {
         plans.cast_native_columns(&mut relation.plan);
         plans.evaluate_calls_once(&mut relation.plan)?;
         let mut query = Query { subplans: self.subplans.plans, root: relation.plan, output: relation.columns };
-        row_policies::seal_barriers(&mut query, &self.columns.filtered_later);
         wide_decimals::compare_as_numbers(&mut query, &self.columns);
         stoa_plan::internal::evaluate_copies_once(&mut query).map_err(SqlError::unsupported)?;
         stoa_plan::internal::guard_subqueries(&mut query);
-        stoa_plan::barrier::remove_unneeded(&mut query);
+        hidden_rows::settle_barriers(&mut query, self.columns.has_hidden_rows);
         let place = self.scopes.outer_column.unwrap_or_else(Location::empty);
         let query = stoa_plan::unnest::unnest(query);
         let query = query.map_err(|error| SqlError::at(error.to_string(), place).because(Cause::NotSupported))?;

@@ -21,6 +21,8 @@ pub(super) struct Namespace<'a> {
     pub(super) views: u32,
     /// The tables whose row policies are being bound, outermost first.
     pub(super) filtered: Vec<Rc<Filtered>>,
+    /// The tables that views and functions have scanned with the privileges of their definers.
+    pub(super) stored_scans: Vec<String>,
     /// The edits to the text of a view that is being defined.
     pub(super) definition: Option<Definition>,
     pub(super) functions: Inlining,
@@ -35,6 +37,7 @@ impl<'a> Namespace<'a> {
             database: None,
             views: 0,
             filtered: vec![],
+            stored_scans: vec![],
             definition: None,
             functions: Inlining::new(catalog.refuses_functions()),
         }

@@ -21,6 +21,7 @@ use super::{Expressions, Namespace, Settings};
 use crate::SqlError;
 use crate::dialect::SqlMode;
 use crate::error::nearest;
+use crate::search_path::SearchPath;
 use crate::token::folded;
 
 /// More columns than this are found by a map.
@@ -207,7 +208,7 @@ impl Expressions<'_, '_> {
     /// The value of a name.
     pub(super) fn name(&mut self, parts: &[Ident]) -> Result<Expr, SqlError> {
         if let Some(value) = self.scopes.column_or_alias(parts, self.namespace, self.settings)? {
-            return self.columns.check_readable(&value).map(|()| value);
+            return self.columns.check_readable(&value, parts).map(|()| value);
         }
         match (self.field_within(parts), parts) {
             (Err(missing), [name]) => self.item_named(name)?.ok_or(missing),
@@ -226,6 +227,12 @@ impl Expressions<'_, '_> {
         self.scopes.current()?.items[at].1 = written;
         self.budget.charge(ALIAS_SIZE, self.columns)?;
         Ok(value?.filter(|value| !is_volatile(value)))
+    }
+
+    fn missing(&self, parts: &[Ident]) -> SqlError {
+        // The reader of a stored view may have no privilege on its tables.
+        let is_hidden = self.namespace.search_path == SearchPath::StoredView && self.namespace.has_hidden_scans(0);
+        self.scopes.missing(parts, &|column| !is_hidden && self.columns.is_readable(&column.value))
     }
 
     /// `s.a`, `t.s.a.b`: a field of a struct, map or document.
@@ -247,12 +254,12 @@ impl Expressions<'_, '_> {
                 [table] if !self.scopes.stack.is_empty() => {
                     let as_struct: fn(stoa_plan::DataType) -> bool =
                         if self.settings.native_types { |_| true } else { super::results::has_instant };
-                    self.whole_row(table, as_struct)?.ok_or_else(|| self.scopes.missing(parts))
+                    self.whole_row(table, as_struct)?.ok_or_else(|| self.missing(parts))
                 }
-                _ => Err(self.scopes.missing(parts)),
+                _ => Err(self.missing(parts)),
             };
         };
-        self.columns.check_readable(&value)?;
+        self.columns.check_readable(&value, parts)?;
         for key in keys {
             value = self.functions().member(value, &key.value)?;
         }
@@ -380,17 +387,17 @@ impl Scopes {
         Ok(None)
     }
 
-    fn missing(&self, parts: &[Ident]) -> SqlError {
+    fn missing(&self, parts: &[Ident], may_suggest: &dyn Fn(&Visible) -> bool) -> SqlError {
         let written = parts.iter().map(folded).collect::<Vec<_>>().join(".");
         let mut message = format!("column '{written}' does not exist");
         let name = parts.last().map(|name| name.value.as_str()).unwrap_or_default();
         let is_shown = |column: &&Visible| !stoa_plan::names::has_reserved_character(&column.name);
         let columns = || self.stack.iter().rev().flat_map(|scope| &scope.columns).filter(is_shown);
-        // The reader of a stored view may have no privilege on its tables.
+        let suggested = || columns().filter(|column| may_suggest(column));
         let omitted = || {
             self.wide_tables
                 .iter()
-                .filter(|((search_path, ..), _)| *search_path != crate::search_path::SearchPath::StoredView)
+                .filter(|((search_path, ..), _)| *search_path != SearchPath::StoredView)
                 .flat_map(|(_, table)| table.names())
                 .filter(|name| !stoa_plan::names::has_reserved_character(name))
         };
@@ -400,14 +407,14 @@ impl Scopes {
                 if columns().any(|column| is_of(&column)) {
                     nearest(
                         name,
-                        columns().filter(is_of).map(|column| column.name.as_str()).chain(omitted().filter(|own| *own != name)),
+                        suggested().filter(is_of).map(|column| column.name.as_str()).chain(omitted().filter(|own| *own != name)),
                     )
                 } else {
                     message.push_str(&format!(": missing FROM entry for table '{}'", folded(table)));
                     nearest(&table.value, columns().filter_map(|column| column.table.as_deref()))
                 }
             }
-            _ => nearest(name, columns().map(|column| column.name.as_str()).chain(omitted().filter(|own| *own != name))),
+            _ => nearest(name, suggested().map(|column| column.name.as_str()).chain(omitted().filter(|own| *own != name))),
         };
         if let Some(near) = near {
             message.push_str(&format!("; did you mean '{near}'?"));

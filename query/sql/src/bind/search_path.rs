@@ -120,8 +120,10 @@ impl Queries<'_, '_> {
             return Err(SqlError::new(format!("view '{}' references itself, or views are nested too deeply", shown(name))));
         }
         let sql = StoredSql::decode(text);
-        let tokens = template::view_tokens(sql.text, sql.dialect)?;
+        let (tokens, first_scan) = (template::view_tokens(sql.text, sql.dialect)?, self.namespace.stored_scans.len());
         let relation = self.apart(name, sql, &tokens, search_path, |binder| binder.query(&template::view_query(&tokens)?));
+        let relation =
+            relation.map(|rows| Relation { plan: self.namespace.guarded(self.columns, rows.plan, first_scan), ..rows });
         let relation = relation.inspect(|relation| self.columns.lineages.note_view(name, &relation.columns));
         relation.map_err(|error| SqlError { message: format!("in view '{}': {error}", shown(name)), location: None, ..error })
     }

@@ -13,7 +13,7 @@ use super::query::text_name;
 use super::scope::{Visible, matches};
 use super::select::Item;
 use super::shorthand::string;
-use super::{Expressions, Functions, Queries};
+use super::{Columns, Expressions, Functions, Queries};
 use crate::error::did_you_mean;
 use crate::token::folded;
 use crate::{SqlError, walk};
@@ -46,7 +46,7 @@ pub(super) fn wildcard(
     options: Option<&WildcardAdditionalOptions>,
 ) -> Result<Vec<Item>, SqlError> {
     let items = starred(binder, table, options)?;
-    items.iter().try_for_each(|item| binder.columns.check_readable(&item.value))?;
+    items.iter().try_for_each(|item| binder.columns.check_readable(&item.value, &[]))?;
     Ok(items)
 }
 
@@ -115,11 +115,13 @@ fn with_star_options(
     if let Some(pattern) = &options.opt_ilike {
         let expression = stoa_functions::like_expression(&pattern.pattern, None);
         let expression = stoa_functions::regex(&expression, "i").map_err(|error| crate::error::of_arrow(&error))?;
-        columns.retain(|column| expression.is_match(&column.name));
+        // Patterns must not tell the names of other columns, so those fail whether they match or not.
+        columns.retain(|column| expression.is_match(&column.name) || !binder.columns.is_readable(&column.value));
     }
     for name in left_out(options)? {
         if !columns.iter().any(|column| matches(&name, &column.name)) {
-            let near = did_you_mean(&name.value, columns.iter().map(|column| column.name.as_str()));
+            let readable = columns.iter().filter(|column| binder.columns.is_readable(&column.value));
+            let near = did_you_mean(&name.value, readable.map(|column| column.name.as_str()));
             let message = format!("excluded column '{}' does not exist{near}", folded(&name));
             return Err(SqlError::at(message, name.span.start).because(Cause::NoColumn));
         }
@@ -128,7 +130,7 @@ fn with_star_options(
     let mut items: Vec<Item> = columns.into_iter().map(item).collect();
     for replacement in options.opt_replace.iter().flat_map(|replace| &replace.items) {
         let value = binder.value(&replacement.expr)?;
-        let at = find(&items, &replacement.column_name)?;
+        let at = find(binder.columns, &items, &replacement.column_name)?;
         items[at].value = value;
     }
     let renamed = match &options.opt_rename {
@@ -137,7 +139,7 @@ fn with_star_options(
         None => &[],
     };
     // All names refer to the columns before any renaming, so two can be swapped.
-    let places = renamed.iter().map(|rename| find(&items, &rename.ident)).collect::<Result<Vec<_>, _>>()?;
+    let places = renamed.iter().map(|rename| find(binder.columns, &items, &rename.ident)).collect::<Result<Vec<_>, _>>()?;
     places.into_iter().zip(renamed).for_each(|(at, rename)| items[at].name = folded(&rename.alias));
     Ok(items)
 }
@@ -198,10 +200,12 @@ impl Queries<'_, '_> {
             }
             FunctionArgExpr::Expr(written) if let Some(written) = string(written) => {
                 let pattern = pattern.insert(stoa_functions::regex(written, "").map_err(|error| crate::error::of_arrow(&error))?);
-                columns.into_iter().filter(|column| pattern.is_match(&column.name)).collect()
+                let is_meant = |column: &Visible| pattern.is_match(&column.name) || !self.columns.is_readable(&column.value);
+                columns.into_iter().filter(is_meant).collect()
             }
             _ => return Err(SqlError::new("COLUMNS requires a regular expression, a list of names or *")),
         };
+        columns.iter().try_for_each(|column| self.columns.check_readable(&column.value, &[]))?;
         if columns.is_empty() {
             return Err(SqlError::new("COLUMNS matches no column").because(Cause::NoColumn));
         }
@@ -259,11 +263,12 @@ fn item(column: Visible) -> Item {
     Item::of_column(column.name, column.value)
 }
 
-fn find(items: &[Item], name: &Ident) -> Result<usize, SqlError> {
+fn find(columns: &Columns, items: &[Item], name: &Ident) -> Result<usize, SqlError> {
     match items.iter().position(|item| matches(name, &item.name)) {
         Some(at) => Ok(at),
         None => {
-            let near = did_you_mean(&name.value, items.iter().map(|item| item.name.as_str()));
+            let readable = items.iter().filter(|item| columns.is_readable(&item.value));
+            let near = did_you_mean(&name.value, readable.map(|item| item.name.as_str()));
             let message = format!("column '{}' does not exist in *{near}", folded(name));
             Err(SqlError::at(message, name.span.start).because(Cause::NoColumn))
         }

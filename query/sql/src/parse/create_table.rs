@@ -52,6 +52,10 @@ pub(super) fn create_table(
         table_options::parse(&mut cursor, &mut table)?;
         own_options(&mut cursor, &mut table)?;
     }
+    let policies = if has_body && !temporary { super::row_policies::of_table(&mut cursor)? } else { vec![] };
+    if !policies.is_empty() {
+        cursor.expect_end()?;
+    }
     on_commit(&mut cursor)?;
     if lines.dialect.is_mysql() {
         keys::spell_as_declared(&mut table);
@@ -68,7 +72,7 @@ pub(super) fn create_table(
         return Err(cursor.error("expected the columns in parentheses, or AS and a query"));
     }
     check_keys(&table, true).map_err(|m| SqlError::at(m, place))?;
-    Ok(Statement::CreateTable(table))
+    Ok(super::row_policies::with_policies(Statement::CreateTable(table), policies))
 }
 
 /// `ON COMMIT PRESERVE ROWS`, as temporary tables do in any case.

@@ -90,8 +90,8 @@ fn parse_script(source: Source<'_>, evaluate: Evaluate) -> Result<Script, SqlErr
     let parts = || functions::split(&tokens);
     let with_text = |part, statement: Statement| {
         // A policy stores its calls of `user()`, and a function reads variables when it is called.
-        let captures =
-            statement.access() == Access::Ddl && !matches!(statement, Statement::RowPolicy(_) | Statement::Function(_));
+        let is_policy = matches!(&statement, Statement::RowPolicy(own) if !own.creates_table());
+        let captures = statement.access() == Access::Ddl && !is_policy && !matches!(statement, Statement::Function(_));
         let needs_inlining = captures && variables::has_references(part, dialect);
         ParsedStatement { statement, text: lines.marked(part), needs_inlining }
     };

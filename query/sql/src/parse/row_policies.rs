@@ -1,10 +1,11 @@
 //! CREATE, DROP and SHOW ROW POLICY.
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};
+use stoa_functions::Zone;
 
 use super::cursor::{Cursor, is_word};
-use super::{computed, users};
-use crate::statement::row_policy::RowPolicyStatement;
+use super::{computed, copy, users};
+use crate::statement::row_policy::{DumpedPolicy, PolicyCondition, RowPolicyStatement};
 use crate::token::{Lines, is_one_of};
 use crate::{SqlError, Statement};
 
@@ -79,8 +80,37 @@ fn create(mut cursor: Cursor<'_>, lines: &Lines<'_>) -> Result<RowPolicyStatemen
     if cursor.peek().is_some() || after.is_empty() {
         return Err(cursor.error("expected TO with users and roles, or TO ALL"));
     }
-    let ((grantees, all_except), restrictive) = (grantees(Cursor::new(after))?, restrictive.unwrap_or(false));
+    let mut cursor = Cursor::new(after);
+    let ((grantees, all_except), restrictive) = (grantees(&mut cursor)?, restrictive.unwrap_or(false));
+    cursor.expect_end()?;
     Ok(RowPolicyStatement::Create { name, table, or_replace, if_not_exists, restrictive, condition, grantees, all_except })
+}
+
+/// `ROW POLICY name [AS type] USING 'stored condition' TIME ZONE 'zone' TO ...`, any number of times at the end of CREATE TABLE.
+pub(super) fn of_table(cursor: &mut Cursor<'_>) -> Result<Vec<DumpedPolicy>, SqlError> {
+    let mut policies = vec![];
+    while cursor.take_two("ROW", "POLICY") {
+        let (name, mut restrictive) = (cursor.name()?, None);
+        options(cursor, &mut restrictive)?;
+        cursor.expect("USING")?;
+        let condition =
+            copy::text(cursor).ok_or_else(|| cursor.error("expected a string from SHOW CREATE TABLE: use CREATE ROW POLICY"))?;
+        ["TIME", "ZONE"].into_iter().try_for_each(|word| cursor.expect(word))?;
+        let zone =
+            copy::text(cursor).and_then(|zone| Zone::parse(&zone).ok()).ok_or_else(|| cursor.error("expected a time zone"))?;
+        let (grantees, all_except) = grantees(cursor)?;
+        let policy = PolicyCondition { name, condition, zone, restrictive: restrictive.unwrap_or(false) };
+        policies.push(DumpedPolicy { policy, grantees, all_except });
+    }
+    Ok(policies)
+}
+
+/// CREATE TABLE with the result of [`of_table`].
+pub(super) fn with_policies(create: Statement, policies: Vec<DumpedPolicy>) -> Statement {
+    if policies.is_empty() {
+        return create;
+    }
+    Statement::RowPolicy(Box::new(RowPolicyStatement::CreateTable { create: Box::new(create), policies }))
 }
 
 /// `FOR ALL` and `AS {PERMISSIVE | RESTRICTIVE}`, in any order.
@@ -112,13 +142,13 @@ fn unparenthesized(tokens: &[TokenWithSpan]) -> &[TokenWithSpan] {
 }
 
 /// `TO {name, ... | ALL [EXCEPT name, ...]}`: the names, and whether it is ALL.
-fn grantees(mut cursor: Cursor<'_>) -> Result<(Vec<String>, bool), SqlError> {
+fn grantees(cursor: &mut Cursor<'_>) -> Result<(Vec<String>, bool), SqlError> {
     cursor.expect("TO")?;
     let (all, mut names) = (cursor.take("ALL"), vec![]);
     let mut has_more = !all || cursor.take("EXCEPT");
     while has_more {
-        names.push(users::user(&mut cursor)?);
+        names.push(users::user(cursor)?);
         has_more = cursor.take_token(&Token::Comma);
     }
-    cursor.expect_end().map(|()| (names, all))
+    Ok((names, all))
 }

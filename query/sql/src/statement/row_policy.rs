@@ -2,9 +2,29 @@
 
 use stoa_functions::Zone;
 
-/// A statement about row policies.
+use super::Statement;
+
+/// A policy in the stored form. It is not bound when its table is created, because a dump may create what it names later.
 #[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DumpedPolicy {
+    /// Its name, type and condition.
+    pub policy: PolicyCondition,
+    /// The users and roles after TO, or after `TO ALL EXCEPT`.
+    pub grantees: Vec<String>,
+    /// `TO ALL`.
+    pub all_except: bool,
+}
+
+/// A statement about row policies.
+#[derive(Clone, Debug, PartialEq)]
 pub enum RowPolicyStatement {
+    /// `CREATE TABLE ... ROW POLICY ...`, as SHOW CREATE TABLE writes it.
+    CreateTable {
+        /// The [`Statement::CreateTable`] without them.
+        create: Box<Statement>,
+        /// Its policies.
+        policies: Vec<DumpedPolicy>,
+    },
     /// `CREATE ROW POLICY`.
     Create {
         /// The policy.
@@ -49,7 +69,16 @@ pub enum RowPolicyStatement {
 
 impl RowPolicyStatement {
     pub(crate) fn is_ddl(&self) -> bool {
-        matches!(self, RowPolicyStatement::Create { .. } | RowPolicyStatement::Drop { .. })
+        !matches!(self, RowPolicyStatement::Show { .. } | RowPolicyStatement::ShowCreate { .. })
+    }
+
+    pub(crate) fn creates_table(&self) -> bool {
+        matches!(self, RowPolicyStatement::CreateTable { .. })
+    }
+
+    /// The CREATE TABLE within it.
+    pub(crate) fn create_table_mut(&mut self) -> Option<&mut Statement> {
+        if let RowPolicyStatement::CreateTable { create, .. } = self { Some(create) } else { None }
     }
 
     pub(crate) fn table_mut(&mut self) -> Option<&mut String> {
@@ -57,6 +86,7 @@ impl RowPolicyStatement {
             RowPolicyStatement::Create { table, .. }
             | RowPolicyStatement::Drop { table, .. }
             | RowPolicyStatement::ShowCreate { table, .. } => Some(table),
+            RowPolicyStatement::CreateTable { create, .. } => create.names_mut().pop(),
             RowPolicyStatement::Show { table } => table.as_mut(),
         }
     }

@@ -14,6 +14,7 @@ use stoa_exec::CancelToken;
 use stoa_plan::names::LocalName;
 
 use super::KEY_RETENTION_DAYS;
+use crate::authorization::identity::Identity;
 use crate::context::upload::Uploaded;
 use crate::ddl_locks::DdlGuard;
 use crate::recycle_bin::wall_clock;
@@ -60,7 +61,7 @@ impl IdempotencyKey {
             create(store, &name, cancel)?;
         }
         let keys = writes.transactions().with_fresh_catalog(|| existing(store, &name))?;
-        let user = store.deployment().user_name().to_lowercase();
+        let user = Identity::of(store.deployment()).key();
         Ok(IdempotencyKey { keys, key: key.to_owned(), user, table: table.to_lowercase() })
     }
 

@@ -23,7 +23,8 @@ impl Load<'_> {
         let def = self.def;
         // Which columns are computed depends on the header of each file. Only for ids does NULL mean the same as no value.
         let computes = (0..def.columns.len()).filter_map(|ordinal| def.computed(ordinal)).any(|how| how.sequence().is_none());
-        let needs_session = computes || self.of_client.is_some() || self.options.skip_bad_rows > 0;
+        let needs_session =
+            computes || self.of_client.is_some() || self.column_privileges.is_some() || self.options.skip_bad_rows > 0;
         if needs_session || !writes.store().loads_on_leaves(self.casts.dialect) || TableName::decode(&def.name).database.is_some()
         {
             return Ok(None);

@@ -10,7 +10,7 @@ use stoa_plan::Query;
 use super::own_table::{DUPLICATES, proposed};
 use super::source_names::{self, SourceName};
 use super::{Change, First, broken, changed_table, missing_column, position, quoted, reject, statement, table_as};
-use crate::bind::column_privileges::may_read_target;
+use crate::bind::column_privileges::{column_denied, may_read_target};
 use crate::parse::insert::{is_values, new_row, new_value};
 use crate::{Catalog, Dialect, Insert, QueryText, SqlError, TableInfo, walk};
 
@@ -29,9 +29,9 @@ pub fn bind_duplicate_update(insert: &Insert, catalog: &dyn Catalog) -> Result<(
         let alias = insert.alias.clone().unwrap_or_else(|| quoted(&insert.table));
         let info = changed_table(&insert.table, &insert.source, catalog)?;
         may_read_target(catalog, &insert.table)?;
-        let new_values = NewValues { info: &info, alias: &alias, new: &new, sources: &sources };
-        let (query, is_immutable) =
-            new_values.bind(assignments, condition, (insert.source.dialect(), Some(&insert.source)), catalog)?;
+        let new_values =
+            NewValues { info: &info, alias: &alias, new: &new, sources: &sources, inserted: &insert.columns, catalog };
+        let (query, is_immutable) = new_values.bind(assignments, condition, (insert.source.dialect(), Some(&insert.source)))?;
         // Source names depend on more than the text of this clause.
         Ok((query, is_immutable && sources.is_empty()))
     })
@@ -45,7 +45,11 @@ pub(super) fn bind_assignments(
     dialect: Dialect,
     catalog: &dyn Catalog,
 ) -> Result<(Query, bool), SqlError> {
-    NewValues { info, alias, new: &quoted("excluded"), sources: &[] }.bind(assignments, None, (dialect, None), catalog)
+    NewValues { info, alias, new: &quoted("excluded"), sources: &[], inserted: &[], catalog }.bind(
+        assignments,
+        None,
+        (dialect, None),
+    )
 }
 
 /// What is assigned, and under which condition.
@@ -67,6 +71,9 @@ struct NewValues<'a> {
     /// What that row is called.
     new: &'a Ident,
     sources: &'a [SourceName],
+    /// The columns that the statement inserts; empty for all.
+    inserted: &'a [String],
+    catalog: &'a dyn Catalog,
 }
 
 impl NewValues<'_> {
@@ -75,12 +82,11 @@ impl NewValues<'_> {
         mut assignments: Vec<Assignment>,
         mut condition: Option<Expr>,
         (dialect, literals): (Dialect, Option<&QueryText>),
-        catalog: &dyn Catalog,
     ) -> Result<(Query, bool), SqlError> {
         for value in assignments.iter_mut().map(|assignment| &mut assignment.value).chain(condition.as_mut()) {
             broken(walk::visit_mut(value, &mut self))?;
         }
-        let NewValues { info, alias, .. } = self;
+        let NewValues { info, alias, catalog, .. } = self;
         let change = Change { info, alias, catalog, dialect, table: DUPLICATES, with: None, first: First::default(), literals };
         change.new_rows(vec![table_as(DUPLICATES, alias)?], assignments, condition)
     }
@@ -140,7 +146,20 @@ impl VisitorMut for NewValues<'_> {
                 _ => ControlFlow::Continue(()),
             };
         };
-        let Some(at) = position(name, self.info) else { return ControlFlow::Break(missing_column(name, self.info)) };
+        let Some(at) = position(name, self.info) else {
+            let (mut info, readable) = (self.info.clone(), self.catalog.readable_columns(&self.info.name));
+            info.columns.retain(|column| readable.as_ref().is_none_or(|readable| readable.contains(&column.name.to_lowercase())));
+            return ControlFlow::Break(missing_column(name, &info));
+        };
+        // The new value of another column is its default, which is as private as its old one.
+        let own = self.info.columns[at].name.to_lowercase();
+        let is_inserted = self.inserted.is_empty() || self.inserted.iter().any(|column| column.to_lowercase() == own);
+        if !is_inserted && self.catalog.readable_columns(&self.info.name).is_some_and(|readable| !readable.contains(&own)) {
+            return ControlFlow::Break(column_denied(
+                &format!("column '{}'", name.value),
+                &stoa_plan::names::shown(&self.info.name),
+            ));
+        }
         *expr = self.column(at);
         ControlFlow::Continue(())
     }

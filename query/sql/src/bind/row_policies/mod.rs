@@ -5,16 +5,15 @@
 
 pub(crate) mod text;
 
-use std::collections::{BTreeSet, HashSet};
+use std::collections::BTreeSet;
 use std::mem::{replace, take};
 use std::rc::Rc;
 
 use sqlparser::ast::Expr as Ast;
-use stoa_plan::functions::{Function, MySqlTimeFunction};
-use stoa_plan::internal::into_conjuncts;
 use stoa_plan::names::shown;
-use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Field, Node, Plan, Query, barrier};
+use stoa_plan::{BinaryOp, ColumnId, DataType, Field, Node, Plan, Query, barrier};
 
+use super::hidden_rows::{self, sealed};
 use super::operators::balanced;
 use super::scope::{Clause, Scope, Visible};
 use super::sql_functions::Inlining;
@@ -58,11 +57,9 @@ pub(super) fn visible_rows(
     filter: &RowFilter,
 ) -> Result<Relation, SqlError> {
     let Relation { plan, columns } = rows;
-    let first = plan.fields().first().map(|field| field.id);
     let (table, scope) = (Filtered::of(table, &plan), table_scope(text::TABLE, &columns, false));
     let (plan, _) = apart_from_statement(binder, table, filter.clock, scope, |binder| filtered(binder, plan, filter))?;
-    binder.columns.filtered_later.extend(first.filter(|_| !is_filtered_by_scan(&plan)));
-    Ok(Relation { plan: barrier::above(plan), columns })
+    Ok(Relation { plan: hidden_rows::visible(binder.columns, plan), columns })
 }
 
 fn filtered(binder: &mut Queries<'_, '_>, mut plan: Plan, filter: &RowFilter) -> Result<Plan, SqlError> {
@@ -156,66 +153,6 @@ fn table_scope(table: &str, columns: &[Field], bare: bool) -> Scope {
     Scope::new(columns.iter().map(visible).collect(), Clause::Rows("WHERE"))
 }
 
-/// Whether all conditions of a plan will be filters of its scan, which evaluates those that may fail last.
-fn is_filtered_by_scan(plan: &Plan) -> bool {
-    match &plan.node {
-        Node::Scan(_) => true,
-        Node::Project { input, .. } => is_filtered_by_scan(input),
-        Node::Filter { input, predicate } => {
-            into_conjuncts(predicate.clone()).all(|part| !part.columns().is_empty()) && is_filtered_by_scan(input)
-        }
-        _ => false,
-    }
-}
-
-/// A barrier that no predicate passes.
-fn sealed(input: Plan) -> Plan {
-    Plan::new(Node::Limit { input: Box::new(input), fetch: Some(i64::MAX.unsigned_abs()), skip: 0 })
-}
-
-/// Seals the barriers above the policies that follow their scans, if the statement has a constant that may fail.
-///
-/// An ordinary barrier lets `secret = 'x' AND id = 1 / (SELECT 0)` into the scan, where it fails only if some row has that secret.
-/// `scans` are the first columns of those scans.
-pub(super) fn seal_barriers(query: &mut Query, scans: &[ColumnId]) {
-    if scans.is_empty() {
-        return;
-    }
-    let mut may_fail = false;
-    for plan in query.plans() {
-        plan.walk(&mut |node| {
-            node.expressions().into_iter().for_each(|expr| expr.walk(&mut |part| may_fail |= is_fallible_constant(part)));
-        });
-    }
-    if may_fail {
-        let mut scans = scans.iter().copied().collect();
-        query.plans_mut().into_iter().for_each(|plan| seal_lowest(plan, &mut scans));
-    }
-}
-
-/// Whether the root operator of an expression without columns may fail.
-fn is_fallible_constant(expr: &Expr) -> bool {
-    let is_annotation = matches!(expr, Expr::Function { function: Function::MySqlTime(MySqlTimeFunction::Precision), .. });
-    if is_annotation || expr.children().is_empty() || !expr.columns().is_empty() {
-        return false;
-    }
-    let is_literal = |operand: &Expr| matches!(operand, Expr::Literal(_));
-    let (mut by_row, has_only_literals) = (expr.clone(), expr.children().into_iter().all(is_literal));
-    for operand in by_row.children_mut().into_iter().filter(|operand| has_only_literals || !is_literal(operand)) {
-        *operand = Expr::Column(ColumnId(0), operand.data_type());
-    }
-    barrier::may_fail(&by_row, &|_| false)
-}
-
-fn seal_lowest(plan: &mut Plan, scans: &mut HashSet<ColumnId>) {
-    plan.inputs_mut().into_iter().for_each(|input| stoa_plan::stack::recurse(|| seal_lowest(input, scans)));
-    if let Node::Limit { input, fetch: None, skip: 0 } = &mut plan.node
-        && input.fields().first().is_some_and(|first| scans.remove(&first.id))
-    {
-        *plan = sealed(input.take());
-    }
-}
-
 /// Binds the test of rows that are about to be written. The plan scans [`CHANGED`], which has the columns of the table and then a row
 /// number, and returns the numbers of the rows that pass the filter.
 ///
@@ -276,7 +213,7 @@ pub fn bind_visible_scan(
     let scanned = rows.plan.fields();
     let columns = ordinals.iter().map(|ordinal| scanned[read.partition_point(|other| other < ordinal)].clone()).collect();
     let plan = visible_rows(&mut binder.queries(), &table.name, rows, filter)?.plan;
-    let is_in_scan = binder.columns.filtered_later.is_empty();
+    let is_in_scan = !binder.columns.has_hidden_rows;
     let mut query = binder.finish(Relation { plan, columns })?.0;
     query.root = if is_in_scan { barrier::above(query.root.take()) } else { sealed(query.root.take()) };
     Ok(query)

@@ -4,16 +4,20 @@
 //! each read in the body as a use of the literal, and the call itself as none.
 
 use sqlparser::ast::{Expr as Ast, Ident};
+use sqlparser::tokenizer::TokenWithSpan;
 use stoa_error::Cause;
 use stoa_plan::Expr;
 
 use super::converted;
 use crate::SqlError;
 use crate::bind::conversion::constant;
+use crate::bind::hidden_rows::ArgumentChecks;
 use crate::bind::scope::{Clause, Scope, matches};
 use crate::bind::{Expressions, Scopes, template};
 use crate::parameters::{Parameters, Prefix};
+use crate::search_path::SearchPath;
 use crate::statement::function::{FunctionDefinition, FunctionParameter};
+use crate::token::is_one_of;
 
 /// A literal of the statement, with the conversions that it has passed.
 #[derive(Clone)]
@@ -116,13 +120,19 @@ pub(super) fn open_arguments(
     name: &str,
     function: &FunctionDefinition,
     given: Vec<Given>,
+    body: &[TokenWithSpan],
     clause: Clause,
-) -> Result<(), SqlError> {
-    let (mut given, mut values) = (given.into_iter(), vec![]);
+) -> Result<ArgumentChecks, SqlError> {
+    let mut checks = ArgumentChecks::new(function.returns.is_some());
+    let (mut given, mut values, catalog) = (given.into_iter(), vec![], binder.namespace.catalog);
+    let is_definer = binder.namespace.search_path == SearchPath::StoredView;
+    // Its tables are not known before the body is bound.
+    let may_read_hidden = || is_definer && body.iter().any(|token| is_one_of(&token.token, &["FROM"])) && catalog.hides(None);
     for parameter in &function.parameters {
         let Given { value, literal } = given.next().map_or_else(|| default_argument(binder, parameter), Ok)?;
         let what = format!("argument {} of function {name}", parameter.name);
         let value = converted(&mut binder.plans(), value, &parameter.ty, &what)?;
+        let value = checks.argument(&mut binder.plans(), value, may_read_hidden);
         let is_plain = constant(&value).is_some_and(|own| !own.ty.is_nested() && !own.ty.is_json());
         let mut literal = literal.filter(|_| is_plain);
         if let Some(literal) = &mut literal {
@@ -134,7 +144,7 @@ pub(super) fn open_arguments(
     let mut scope = Scope::new(vec![], clause);
     scope.arguments = Arguments { values, level: binder.namespace.views };
     binder.scopes.push(scope);
-    Ok(())
+    Ok(checks)
 }
 
 /// The DEFAULT of a parameter.

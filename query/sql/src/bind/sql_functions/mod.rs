@@ -5,13 +5,14 @@
 
 mod arguments;
 mod definition;
+mod misfit;
 mod values;
 
 use sqlparser::ast::{
     Expr as Ast, Function as Call, FunctionArg, FunctionArgExpr, FunctionArguments, Ident, ObjectName, Spanned, TableAlias,
     TableFactor,
 };
-use sqlparser::tokenizer::TokenWithSpan;
+use sqlparser::tokenizer::{Token, TokenWithSpan};
 use stoa_error::Cause;
 use stoa_plan::names::{LocalName, TableName};
 use stoa_plan::optimizer::is_volatile;
@@ -23,14 +24,15 @@ use super::from::{Source, visible};
 use super::scope::{Clause, Scope, Visible, Waiting};
 use super::with::renamed;
 use super::{Expressions, Namespace, Queries, Relation, Scopes, Settings, column, null, single_row, template, volatile, zones};
-use crate::SqlError;
 use crate::parse::clauses;
 use crate::search_path::{MAX_VIEW_DEPTH, SearchPath};
 use crate::statement::function::{FunctionDefinition, ValueType, function_name, shown_function};
 use crate::token::folded;
+use crate::{Catalog, SqlError};
 pub(super) use arguments::Arguments;
 use arguments::Given;
 pub use definition::{CheckedFunction, check_function};
+pub use misfit::function_misfit;
 pub(super) use values::converted;
 
 /// The most calls that one call of a statement may expand to. Bodies that each call the next function twice reach it quickly.
@@ -101,6 +103,20 @@ impl Namespace<'_> {
     fn check_execute(&self, key: &str) -> Result<(), SqlError> {
         if self.search_path == SearchPath::StoredView { Ok(()) } else { self.catalog.may_read_stored(key) }
     }
+}
+
+/// Whether the stored expression of a table in `database` has the name of a SQL function before a parenthesis.
+#[must_use]
+pub fn calls_sql_function(expression: &str, database: Option<&str>, catalog: &dyn Catalog) -> bool {
+    let tokens = template::written_tokens(expression);
+    let word =
+        |at: Option<usize>| if let Token::Word(word) = &tokens.get(at?)?.token { Some(word.value.to_lowercase()) } else { None };
+    (0..tokens.len()).filter(|at| tokens[*at].token == Token::LParen).any(|at| {
+        let Some(name) = word(at.checked_sub(1)) else { return false };
+        let qualifier = word(at.checked_sub(3)).filter(|_| tokens[at - 2].token == Token::Period);
+        let (key, _) = SearchPath::Session.key(catalog, database, qualifier.as_deref(), &LocalName::Function(&name).encode());
+        catalog.function(&key).is_some()
+    })
 }
 
 /// A call of a name that no built-in function has.
@@ -268,13 +284,18 @@ fn scalar_body(
     given: Vec<Given>,
     tokens: &[TokenWithSpan],
 ) -> Result<(Expr, Vec<Waiting>), SqlError> {
-    arguments::open_arguments(&mut binder.expressions(), name, function, given, Clause::Rows("a function"))?;
+    let first_scan = binder.namespace.stored_scans.len();
+    let checks = arguments::open_arguments(&mut binder.expressions(), name, function, given, tokens, Clause::Rows("a function"))?;
     // As in MySQL's strict mode, a division by zero or an invalid number is an error, whatever statement makes the call.
     let changes = std::mem::replace(&mut binder.settings.changes, function.dialect.is_mysql());
     let value = template::expr_of_tokens(tokens).and_then(|body| binder.expressions().value(&body));
     binder.settings.changes = changes;
     let waiting = binder.scopes.pop().map(|scope| scope.waiting).unwrap_or_default();
-    Ok((converted(&mut binder.plans(), value?, returns, &format!("the result of function {name}"))?, waiting))
+    // Only another argument can select the rows for which one fails.
+    if checks.is_incomplete && function.parameters.len() > 1 && binder.namespace.has_hidden_scans(first_scan) {
+        return Err(fallible_argument());
+    }
+    Ok((converted(&mut binder.plans(), checks.value(value?), returns, &format!("the result of function {name}"))?, waiting))
 }
 
 fn table_body(
@@ -284,10 +305,14 @@ fn table_body(
     given: Vec<Given>,
     tokens: &[TokenWithSpan],
 ) -> Result<Relation, SqlError> {
-    arguments::open_arguments(&mut binder.expressions(), name, function, given, Clause::Rows("FROM"))?;
+    let first_scan = binder.namespace.stored_scans.len();
+    let checks = arguments::open_arguments(&mut binder.expressions(), name, function, given, tokens, Clause::Rows("FROM"))?;
     let relation = template::view_query(tokens).and_then(|query| binder.query(&query));
     binder.scopes.pop();
-    relation
+    if checks.is_incomplete && binder.namespace.has_hidden_scans(first_scan) {
+        return Err(fallible_argument());
+    }
+    relation.map(|rows| Relation { plan: checks.rows(binder.namespace.guarded(binder.columns, rows.plan, first_scan)), ..rows })
 }
 
 impl Scopes {
@@ -319,6 +344,11 @@ fn unreadable_argument(name: &str) -> SqlError {
         "a query in function '{name}' cannot read an argument with a volatile, window or set-returning function: \
          compute the argument in a subquery in FROM"
     );
+    SqlError::new(message).because(Cause::NotSupported)
+}
+
+fn fallible_argument() -> SqlError {
+    let message = "an argument that may fail requires SELECT on the tables of the function: compute it in a subquery in FROM";
     SqlError::new(message).because(Cause::NotSupported)
 }
 

@@ -5,8 +5,9 @@
 use stoa_plan::functions::{Function, TextFunction};
 use stoa_plan::optimizer::is_volatile;
 use stoa_plan::types::Declaration;
-use stoa_plan::{BinaryOp, DataType, Expr, Field, Literal, UnaryOp, Value};
+use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Field, Literal, UnaryOp, Value, barrier};
 
+use super::misfit::Misfit;
 use crate::SqlError;
 use crate::bind::access::extracted;
 use crate::bind::changes::declared::as_declared;
@@ -96,39 +97,59 @@ fn fitted(functions: &mut Functions<'_, '_>, value: Expr, ty: &ValueType, what: 
     let (declared, is_constant) = (ty.column_type(), constant(&value).is_some());
     let is_year = ty.ty == DataType::Int16 && declared.form.strict;
     let value = if is_year { mysql::assigned_year(value) } else { value };
-    let rules = functions.conversions();
-    let value = if is_constant { rules.stored_later(value, ty.ty) } else { rules.assigned(value, ty.ty)? };
+    let (rules, shown) = (functions.conversions(), declared.to_string());
+    let (what, is_narrowed) =
+        ((what, shown.as_str()), value.data_type().is_numeric() && ty.ty.is_numeric() && value.data_type() != ty.ty);
+    let value = match is_constant {
+        true if is_narrowed => rules.assigned(value, ty.ty).unwrap_or_else(|_| Misfit::OutOfRange.raise(what, ty.ty)),
+        true => rules.stored_later(value, ty.ty),
+        false if is_narrowed => within_range(rules.assigned(value, ty.ty)?, what),
+        false => rules.assigned(value, ty.ty)?,
+    };
     let mut value = functions.columns.without_origin(value);
     if !ty.nullable {
         let is_null = folded(Expr::Unary { op: UnaryOp::IsNull, input: Box::new(value.clone()) });
-        value = unless(is_null, value, &format!("{what} cannot be NULL"));
+        value = unless(is_null, value, Misfit::Null, what);
     }
     if let (DataType::Utf8 | DataType::Binary, Some(length)) = (ty.ty, declared.form.length) {
-        value = within_length(functions, value, length, &format!("{what} is too long for {declared}"))?;
+        value = within_length(functions, value, length, what)?;
     }
     let digits = functions.columns.second_digits(&value, functions.settings.dialect);
     let is_rounded = is_temporal(ty.ty) && declared.form.length.is_none_or(|most| u64::from(digits) <= most);
     let stored = if is_rounded { value.clone() } else { as_declared(functions, value.clone(), &ty.sql_type)? };
     let stored = if is_constant { computed(stored) } else { stored };
     Ok(match outside_domain(&value, &stored, &declared.form)? {
-        Some(misfit) => unless(misfit, stored, &format!("{what} is not a valid {declared}")),
+        Some(misfit) if ty.ty.is_numeric() => unless(misfit, stored, Misfit::OutOfRange, what),
+        Some(misfit) => unless(misfit, stored, Misfit::Invalid, what),
         None => stored,
     })
 }
 
+/// A cast between numbers, with the error of a misfit instead of an overflow.
+fn within_range(value: Expr, what: (&str, &str)) -> Expr {
+    let Expr::Cast { input, ty, safe: false } = &value else { return value };
+    let cast = |input, safe| Expr::Cast { input: Box::new(input), ty: *ty, safe };
+    if !barrier::may_fail(&cast(Expr::Column(ColumnId(0), input.data_type()), false), &|_| false) {
+        return value;
+    }
+    let (tried, test) = (cast(Expr::clone(input), true), |op, input| Box::new(Expr::Unary { op, input: Box::new(input) }));
+    let (left, right) = (test(UnaryOp::IsNull, tried.clone()), test(UnaryOp::IsNotNull, Expr::clone(input)));
+    unless(Expr::Binary { op: BinaryOp::And, left, right, ty: DataType::Bool }, tried, Misfit::OutOfRange, what)
+}
+
 /// A string or bytes of at most `length`. As in standard SQL, trailing spaces that do not fit are dropped.
-fn within_length(functions: &mut Functions<'_, '_>, value: Expr, length: u64, error: &str) -> Result<Expr, SqlError> {
+fn within_length(functions: &mut Functions<'_, '_>, value: Expr, length: u64, what: (&str, &str)) -> Result<Expr, SqlError> {
     let length = i64::try_from(length).unwrap_or(i64::MAX);
     let mut call = |function, args| functions.bytewise_call(Function::Text(function), args);
     let exceeds = |size| comparison(BinaryOp::Gt, size, integer(length));
     if value.data_type() == DataType::Binary {
-        return Ok(unless(exceeds(call(TextFunction::OctetLength, vec![value.clone()])?)?, value, error));
+        return Ok(unless(exceeds(call(TextFunction::OctetLength, vec![value.clone()])?)?, value, Misfit::TooLong, what));
     }
     if longest(&value).is_some_and(|longest| longest <= length) {
         return Ok(value);
     }
     let trimmed = call(TextFunction::TrimEnd, vec![value.clone(), string(" ")])?;
-    let checked = unless(exceeds(call(TextFunction::Length, vec![trimmed])?)?, value, error);
+    let checked = unless(exceeds(call(TextFunction::Length, vec![trimmed])?)?, value, Misfit::TooLong, what);
     call(TextFunction::Left, vec![checked, integer(length)])
 }
 
@@ -179,20 +200,14 @@ fn outside_domain(value: &Expr, stored: &Expr, declared: &Declaration<'_>) -> Re
     }
 }
 
-/// A value, or an error where `misfit` is true.
-fn unless(misfit: Expr, value: Expr, error: &str) -> Expr {
+/// A value, or an error where `fails` is true.
+fn unless(fails: Expr, value: Expr, misfit: Misfit, what: (&str, &str)) -> Expr {
     let ty = value.data_type();
-    match misfit {
-        Expr::Literal(Literal { value: Value::Bool(true), .. }) => failure(error, ty),
+    match fails {
+        Expr::Literal(Literal { value: Value::Bool(true), .. }) => misfit.raise(what, ty),
         Expr::Literal(_) => value,
-        misfit => Expr::Case { branches: vec![(misfit, failure(error, ty))], otherwise: Some(Box::new(value)), ty },
+        fails => Expr::Case { branches: vec![(fails, misfit.raise(what, ty))], otherwise: Some(Box::new(value)), ty },
     }
-}
-
-/// Fails when it is evaluated. Plans have no function that raises an error, but that of a cast quotes its input.
-fn failure(error: &str, ty: DataType) -> Expr {
-    let casts = [DataType::Int64, DataType::Utf8, ty].into_iter();
-    casts.fold(string(error), |input, ty| Expr::Cast { input: Box::new(input), ty, safe: false })
 }
 
 /// An expression of constants, folded from its leaves.
