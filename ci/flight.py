@@ -211,6 +211,38 @@ def ingest_privileges(address: str, password: str) -> None:
         rows_of(root, "DROP TABLE granted; DROP USER maker")
 
 
+def tenants(address: str, password: str) -> None:
+    """Row policies and column privileges hold for queries, prepared statements, ingestion and metadata."""
+    with connect(address, password) as root:
+        rows_of(
+            root,
+            "CREATE TABLE shared (id INT PRIMARY KEY, owner TEXT); INSERT INTO shared VALUES (1, 'ada'), (2, 'bob');"
+            "CREATE TABLE staff (id INT, salary INT DEFAULT 7, name TEXT, PRIMARY KEY (id, salary)); INSERT INTO staff VALUES (1, 5, 'a');"
+            "CREATE USER ada IDENTIFIED BY 'word'; GRANT ALL ON shared TO ada; GRANT CREATE ON stoa.* TO ada;"
+            "GRANT SELECT (id, name), INSERT (id, name) ON staff TO ada; CREATE ROW POLICY p ON shared USING owner = current_user() TO ALL",
+        )
+        for autocommit in (True, False):
+            with connect(address, "word", autocommit, "ada") as ada, ada.cursor() as cursor:
+                expect(rows_of(ada, "SELECT id FROM shared WHERE id = ?", pyarrow.table({"id": [1, 2]})), [(1,)])
+                refused("row policies", cursor.executemany, "INSERT INTO shared VALUES (?, ?)", [(3, "ada"), (4, "bob")])
+                if not autocommit:
+                    ada.rollback()
+                rows = pyarrow.table({"id": [3, 4], "owner": ["ada", "bob"]})
+                refused("row policies", cursor.adbc_ingest, "shared", rows, mode="append")
+                expect(cursor.adbc_ingest("shared", rows.slice(0, 1), mode="append"), 1)
+                expect(rows_of(ada, "DELETE FROM shared WHERE id > 1 RETURNING id"), [(3,)])
+        with connect(address, "word", user="ada") as ada, ada.cursor() as cursor:
+            refused("CLUSTER", cursor.adbc_ingest, "shared", rows.slice(0, 1), mode="replace")
+            expect(rows_of(ada, "SELECT name FROM staff WHERE id = ?", (1,)), [("a",)])
+            refused("SELECT on column 'salary'", rows_of, ada, "SELECT id FROM staff WHERE salary = ?", (5,))
+            refused("SELECT on all columns", cursor.adbc_execute_schema, "SELECT * FROM staff")
+            refused("may not use INSERT", cursor.adbc_ingest, "staff", pyarrow.table({"id": [2], "salary": [9]}), mode="append")
+            expect(ada.adbc_get_table_schema("staff").names, ["id", "name"])
+            expect("salary" in str(ada.adbc_get_objects(table_name_filter="staff").read_all().to_pylist()), False)
+        expect(rows_of(root, "SELECT * FROM shared ORDER BY id"), [(1, "ada"), (2, "bob")])
+        rows_of(root, "DROP TABLE shared, staff; DROP USER ada")
+
+
 def results(connection: Any) -> None:
     """Plans, several rows of parameters, and tickets that are fetched twice."""
     expect(bool(rows_of(connection, "EXPLAIN SELECT 1")), True)
@@ -389,6 +421,7 @@ def main() -> int:
             with connect(address, "secret") as connection:
                 expect(connection.cursor().execute("SELECT 1").fetchall(), [(1,)])
             refused("ccess denied", connect, address, "another")
+            tenants(address, "secret")
             stalled(address, "secret")
         print("a cluster")
         with clustered(stoa, f"{folder}/cluster") as (address, secret):
@@ -401,6 +434,7 @@ def main() -> int:
             subprocess.run([stoa, "sql", "--connect", follower["address"], "--secret", secret, "-c", create_root], check=True)
             for coordinator in (follower["flight"], address):
                 ingest_privileges(coordinator, secret)
+                tenants(coordinator, secret)
     finally:
         shutil.rmtree(folder, ignore_errors=True)
     return 0

@@ -33,6 +33,7 @@ mod cut_off;
 mod ddl;
 mod deployments;
 mod detach;
+mod disclosure;
 mod disk_reserve;
 mod durability;
 mod encryption;

@@ -2,6 +2,7 @@
 
 mod client;
 mod queries;
+mod tenants;
 mod uploads;
 
 use std::io::{BufRead, BufReader};

@@ -8,7 +8,9 @@ on_both!(
     column_privileges_keep_policies,
     plans_from_before_the_first_user_keep_policies,
     cached_plans_follow_the_active_roles,
-    functions_obey_policies_and_are_refused_in_them
+    functions_obey_policies_and_are_refused_in_them,
+    inactive_roles_still_restrict,
+    dumps_keep_policies
 );
 
 const TABLE: &str = "CREATE TABLE t (id INT PRIMARY KEY, owner TEXT); INSERT INTO t VALUES (1, 'ada'), (2, 'bob'), (3, 'NONE')";
@@ -82,4 +84,50 @@ fn functions_obey_policies_and_are_refused_in_them(deployment: &mut Deployment) 
         bob: SELECT seen('ada') => 2
         bob: SELECT next_id(id) FROM t => 3",
     );
+}
+
+fn inactive_roles_still_restrict(deployment: &mut Deployment) {
+    set_up(deployment, TABLE);
+    script(
+        deployment,
+        "boss: CREATE ROLE intern, team; GRANT intern TO team; GRANT team TO bob; GRANT SELECT ON t TO ada, bob
+        boss: CREATE ROW POLICY everyone ON t USING id < 3 TO ALL
+        boss: CREATE ROW POLICY few ON t AS RESTRICTIVE USING id <> 2 TO intern
+        boss: CREATE ROW POLICY more ON t USING id = 3 TO ALL EXCEPT intern
+        ada: SELECT id FROM t ORDER BY id => 1 2 3
+        bob: SELECT id FROM t ORDER BY id => 1
+        bob: SET ROLE team; SELECT id FROM t ORDER BY id => 1
+        bob: SET ROLE NONE; SELECT id FROM t ORDER BY id => 1
+        boss: CREATE OR REPLACE ROW POLICY few ON t AS RESTRICTIVE USING id <> 2 TO ALL EXCEPT intern
+        bob: SELECT id FROM t ORDER BY id => 1
+        bob: SET ROLE team; SELECT id FROM t ORDER BY id => 1 2
+        boss: REVOKE team FROM bob
+        bob: SELECT id FROM t ORDER BY id => 1 3",
+    );
+}
+
+/// The statements are those of `mysqldump`, which restores the tables in the order of their names.
+fn dumps_keep_policies(deployment: &mut Deployment) {
+    set_up(deployment, &format!("{TABLE}; CREATE TABLE users (login TEXT); INSERT INTO users VALUES ('ada')"));
+    let (mut boss, mut bob) = (deployment.connect("boss"), deployment.connect("bob"));
+    boss.ok("GRANT ALL ON stoa.* TO bob; GRANT SELECT ON stoa.* TO ada");
+    boss.ok("CREATE ROW POLICY p ON t USING owner IN (SELECT login FROM users WHERE login = current_user()) || id = 3 TO ALL");
+    boss.ok(r"CREATE ROW POLICY q ON t AS RESTRICTIVE USING owner NOT IN ('*/*', 'it''s \\', 'NONE') TO ada");
+    let policies = boss.ok("SELECT * FROM information_schema.row_policies");
+    let [whole, limited] = [&mut boss, &mut bob].map(|user| user.ok("SHOW CREATE TABLE t")[2..].to_owned());
+    assert_eq!(whole.matches("*/").count(), whole.matches("/*!99999 ").count(), "{whole}");
+    assert!(!limited.contains("users"), "{limited}");
+    let (fill, ids) = ("INSERT INTO t VALUES (1, 'ada'), (2, 'bob'), (3, 'NONE')", "SELECT id FROM t ORDER BY id");
+    boss.ok(&format!("DROP TABLE t, users; {whole}; {fill}"));
+    assert!(bob.run(ids).contains("in row policy 'p'"));
+    boss.ok("CREATE TABLE users (login TEXT); INSERT INTO users VALUES ('ada')");
+    assert_eq!(boss.ok("SELECT * FROM information_schema.row_policies"), policies);
+    assert_eq!([deployment.connect("ada").ok(ids), bob.ok(ids)], ["1", "3"]);
+    for sql in ["CREATE TABLE copied LIKE t", "CREATE OR REPLACE TABLE t (id INT)"] {
+        assert!(boss.ok(&format!("{sql}; SHOW WARNINGS")).contains("does not have the row policies of table 't'"));
+    }
+    boss.ok("DROP TABLE t");
+    assert!(bob.run(&limited).contains("CLUSTER"));
+    boss.ok(&format!("{limited}; {fill}"));
+    assert_eq!([boss.ok(ids), bob.ok(ids)], ["1 2 3", ""]);
 }

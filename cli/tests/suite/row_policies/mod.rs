@@ -2,6 +2,7 @@
 
 mod accounts;
 mod isolation;
+mod pruning;
 mod routes;
 
 use std::fmt::Write as _;

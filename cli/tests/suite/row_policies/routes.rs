@@ -99,6 +99,18 @@ fn writes(site: &Site) {
     assert_eq!(ada.ok(&format!("COMMIT; {IDS}")), "1 3 4");
 }
 
+/// Neither the names in a file nor those of its folder reach a column that the user may not insert.
+fn column_lists(site: &Site) {
+    let (boss, bob) = (site.connect("boss"), site.connect("bob"));
+    boss.ok("CREATE TABLE s (id INT, salary INT DEFAULT 5); REVOKE ALL ON stoa.* FROM bob; GRANT INSERT (id) ON s TO bob");
+    std::fs::create_dir(site.files.join("salary=3")).unwrap();
+    let (json, csv) = (site.file("s.json", "{\"id\":1,\"salary\":3}\n"), site.file("salary=3/s.csv", "2\n"));
+    bob.fails(&format!("COPY s (id) FROM '{json}'"), "only CSV and TSV");
+    bob.fails(&format!("COPY s (id) FROM '{csv}' (HIVE_PARTITIONING true)"), "hive_partitioning requires");
+    bob.ok(&format!("COPY s (id) FROM '{csv}'"));
+    assert_eq!(boss.output("SELECT * FROM s").unwrap(), "2,5");
+}
+
 fn pipelines(site: &Site) {
     let (boss, ada) = (site.connect("boss"), site.connect("ada"));
     reset(&boss, &ada, CONDITIONS[0]);
@@ -250,6 +262,7 @@ fn new_rows_must_pass_and_hidden_ones_stay() {
     on_cluster(1, 2, |site| {
         writes(site);
         pipelines(site);
+        column_lists(site);
     });
 }
 
@@ -271,6 +284,7 @@ fn a_data_directory_checks_new_rows() {
     on_directory(|site| {
         writes(site);
         pipelines(site);
+        column_lists(site);
     });
 }
 
