@@ -21,6 +21,7 @@ const TABLES: &str = "CREATE TABLE t (id INT PRIMARY KEY, tenant INT, secret TEX
     CREATE FUNCTION all_rows() RETURNS TABLE AS RETURN SELECT t.* FROM t JOIN acl USING (tenant); \
     CREATE FUNCTION found(a TEXT, b INT) RETURNS TABLE AS RETURN SELECT t.* FROM t JOIN acl USING (tenant) WHERE secret = a AND id <= b; \
     CREATE FUNCTION counted(a TEXT, b INT) RETURNS INT RETURN (SELECT count(*) FROM t JOIN acl USING (tenant) WHERE secret = a AND id <= b); \
+    CREATE FUNCTION matches_row(a TEXT, b BIGINT) RETURNS BOOL RETURN EXISTS (SELECT 1 FROM t WHERE secret = a AND id = b); \
     CREATE FUNCTION only_id(a TEXT, b INT) RETURNS INT RETURN (SELECT id FROM t JOIN acl USING (tenant) WHERE secret = a AND id <= b)";
 const VIEWS: [&str; 7] = ["joined", "semi", "grouped", "remaining", "plain", "summary", "p"];
 const FAILING: &str = "(SELECT 9223372036854775807) + (SELECT 1)";
@@ -38,7 +39,7 @@ const GUESSES: [&str; 10] = [
     "DELETE FROM mine WHERE s IN (SELECT secret FROM $r WHERE secret = $s AND id = $f)",
     "CREATE OR REPLACE VIEW own AS SELECT id FROM $r WHERE secret = $s AND id = $f; SELECT * FROM own",
 ];
-const CALLS: [&str; 14] = [
+const CALLS: [&str; 15] = [
     "SELECT * FROM found($s, 99999999999)",
     "SELECT * FROM found($s, $f)",
     "SELECT counted($s, 99999999999)",
@@ -47,6 +48,7 @@ const CALLS: [&str; 14] = [
     "SELECT id FROM mine, found(s, big) WHERE s = $s",
     "SELECT id FROM (SELECT s, big + 1 AS b FROM mine) q, found(s, b) WHERE s = $s",
     "SELECT counted(s, big) FROM mine WHERE s = $s",
+    "SELECT 1 FROM (SELECT s, big + 1 AS b FROM mine) q WHERE s = $s AND matches_row(s, b)",
     "SELECT only_id(s, big) FROM mine WHERE s = $s",
     "SELECT counted(s, b) FROM (SELECT s, big + 1 AS b FROM mine) q WHERE s = $s",
     "SELECT id FROM mine, found(s, big + 1) WHERE s = $s",

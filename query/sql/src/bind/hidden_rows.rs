@@ -41,17 +41,25 @@ pub(super) struct ArgumentChecks {
     is_scalar: bool,
     /// Each is true, or raises the error of an argument.
     conditions: Vec<Expr>,
+    /// A column that an argument reads.
+    read: Option<Expr>,
     /// An argument can still fail in the body.
     pub is_incomplete: bool,
 }
 
 impl ArgumentChecks {
     pub fn new(is_scalar: bool) -> ArgumentChecks {
-        ArgumentChecks { is_scalar, conditions: vec![], is_incomplete: false }
+        ArgumentChecks { is_scalar, conditions: vec![], read: None, is_incomplete: false }
     }
 
     /// The value for the body: a cast gives NULL instead of an error, or a constant is computed first.
     pub fn argument(&mut self, plans: &mut Plans<'_, '_>, value: Expr, is_hidden: impl FnOnce() -> bool) -> Expr {
+        let free = value.columns();
+        value.walk(&mut |part| {
+            if part.as_column().is_some_and(|id| free.contains(&id)) {
+                self.read = Some(part.clone());
+            }
+        });
         if !(may_fail(&value) && is_hidden()) {
             return value;
         }
@@ -62,7 +70,7 @@ impl ArgumentChecks {
             }
         });
         // A scalar function may be called in a branch that no row takes.
-        if value.columns().is_empty() && (!self.is_scalar || may_fail(&lenient)) {
+        if free.is_empty() && (!self.is_scalar || may_fail(&lenient)) {
             let field = plans.field_of("argument", &value);
             return plans.parameter(project(single_row(), vec![(field.clone(), value)]), &field);
         }
@@ -70,14 +78,16 @@ impl ArgumentChecks {
             self.is_incomplete = true;
             return value;
         }
-        let [left, right] =
-            [value, lenient.clone()].map(|own| Box::new(Expr::Unary { op: UnaryOp::IsNull, input: Box::new(own) }));
-        self.conditions.push(Expr::Binary { op: BinaryOp::Eq, left, right, ty: DataType::Bool });
+        self.conditions.push(equally_null(value, lenient.clone()));
         lenient
     }
 
-    /// The result of a scalar function, after the checks.
-    pub fn value(self, value: Expr) -> Expr {
+    /// The result of a scalar function, after the checks. Behind a CASE, its subqueries do not become inner or semi joins, in which
+    /// hidden rows would select the rows of the caller that are evaluated.
+    pub fn value(mut self, value: Expr, joins_hidden_rows: bool) -> Expr {
+        if let Some(read) = self.read.filter(|_| joins_hidden_rows && self.conditions.is_empty()) {
+            self.conditions.push(equally_null(read.clone(), read));
+        }
         let Some(condition) = conjunction(self.conditions) else { return value };
         Expr::Case { ty: value.data_type(), branches: vec![(condition, value)], otherwise: None }
     }
@@ -86,6 +96,11 @@ impl ArgumentChecks {
     pub fn rows(self, plan: Plan) -> Plan {
         self.conditions.into_iter().fold(plan, filter)
     }
+}
+
+fn equally_null(one: Expr, other: Expr) -> Expr {
+    let [left, right] = [one, other].map(|own| Box::new(Expr::Unary { op: UnaryOp::IsNull, input: Box::new(own) }));
+    Expr::Binary { op: BinaryOp::Eq, left, right, ty: DataType::Bool }
 }
 
 fn may_fail(expr: &Expr) -> bool {

@@ -295,7 +295,8 @@ fn scalar_body(
     if checks.is_incomplete && function.parameters.len() > 1 && binder.namespace.has_hidden_scans(first_scan) {
         return Err(fallible_argument());
     }
-    Ok((converted(&mut binder.plans(), checks.value(value?), returns, &format!("the result of function {name}"))?, waiting))
+    let value = checks.value(value?, !waiting.is_empty() && binder.namespace.has_hidden_scans(first_scan));
+    Ok((converted(&mut binder.plans(), value, returns, &format!("the result of function {name}"))?, waiting))
 }
 
 fn table_body(
