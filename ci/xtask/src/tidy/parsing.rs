@@ -31,7 +31,7 @@ const STORED: [(&str, &[&str]); 5] = [
             "sql_functions/mod.rs",
         ],
     ),
-    ("written_tokens", &["row_policies/text.rs"]),
+    ("written_tokens", &["row_policies/text.rs", "sql_functions/mod.rs"]),
     ("stored_tokens", &["changes/defaults.rs", "listing.rs", "stored_defaults.rs"]),
     ("definition_tokens", &["row_query.rs"]),
 ];

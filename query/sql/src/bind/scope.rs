@@ -204,6 +204,12 @@ pub(super) fn matches(written: &Ident, name: &str) -> bool {
     written.value.eq_ignore_ascii_case(name) || (!name.is_ascii() && written.value.to_lowercase() == name.to_lowercase())
 }
 
+fn missing_column(binder: &Expressions<'_, '_>, parts: &[Ident]) -> SqlError {
+    // The reader of a stored view may have no privilege on its tables.
+    let is_hidden = binder.namespace.search_path == SearchPath::StoredView && binder.namespace.has_hidden_scans(0);
+    binder.scopes.missing(parts, &|column| !is_hidden && binder.columns.is_readable(&column.value))
+}
+
 impl Expressions<'_, '_> {
     /// The value of a name.
     pub(super) fn name(&mut self, parts: &[Ident]) -> Result<Expr, SqlError> {
@@ -229,12 +235,6 @@ impl Expressions<'_, '_> {
         Ok(value?.filter(|value| !is_volatile(value)))
     }
 
-    fn missing(&self, parts: &[Ident]) -> SqlError {
-        // The reader of a stored view may have no privilege on its tables.
-        let is_hidden = self.namespace.search_path == SearchPath::StoredView && self.namespace.has_hidden_scans(0);
-        self.scopes.missing(parts, &|column| !is_hidden && self.columns.is_readable(&column.value))
-    }
-
     /// `s.a`, `t.s.a.b`: a field of a struct, map or document.
     fn field_within(&mut self, parts: &[Ident]) -> Result<Expr, SqlError> {
         // `s.a.b` is first what the column `a` of a table `s` has, then what a column `s` has.
@@ -254,9 +254,9 @@ impl Expressions<'_, '_> {
                 [table] if !self.scopes.stack.is_empty() => {
                     let as_struct: fn(stoa_plan::DataType) -> bool =
                         if self.settings.native_types { |_| true } else { super::results::has_instant };
-                    self.whole_row(table, as_struct)?.ok_or_else(|| self.missing(parts))
+                    self.whole_row(table, as_struct)?.ok_or_else(|| missing_column(self, parts))
                 }
-                _ => Err(self.missing(parts)),
+                _ => Err(missing_column(self, parts)),
             };
         };
         self.columns.check_readable(&value, parts)?;
