@@ -228,6 +228,7 @@ fn create(queries: &Queries, what: Shown, name: &str) -> Result<Outcome> {
     let is_own = |sequence: &str| queries.store().table(sequence).is_some_and(|def| is_owned(&def));
     let next_id = queries.cx().client.mysql.then(|| next_value::next_auto_increment(&queries.cx().store, &def, true)).flatten();
     let text = information_schema::create_table(&def, plain, next_id, &is_own, queries.cx().client.mysql, &queries.view().view)?;
+    let text = text + &information_schema::row_policies::table_clauses(queries.store(), &def, queries.cx().client.mysql);
     text_table(&["Table", "Create Table"], &[[plain.to_owned(), text]])
 }
 
