@@ -11,7 +11,9 @@ on_both!(
     column_privileges,
     logins_and_their_audit,
     grants_follow_their_objects,
-    routine_privileges
+    routine_privileges,
+    sequences_of_other_databases,
+    temporary_tables_are_optimized_without_a_grant
 );
 
 /// Runs lines of `user: statements => result` in one session of each user. An error is given by its number and a part of its message.
@@ -261,4 +263,28 @@ fn root_of_a_server_has_its_option_until_a_password_is_stored() {
     assert!(log_in(&server, "root", "recovered").is_ok());
     assert!(server.owner("CREATE ROLE r; GRANT r TO root; SET ROLE r; SELECT current_role()").contains("`r`@`%`"));
     assert!(server.owner("SELECT current_role()").contains("NONE"));
+}
+
+fn sequences_of_other_databases(deployment: &mut Deployment) {
+    set_up(deployment, "CREATE SEQUENCE s; CREATE DATABASE d; CREATE SEQUENCE d.s");
+    script(
+        deployment,
+        "boss: SELECT setval('d.s', 40) => 40
+        boss: SELECT nextval('d.s'), nextval('s') => 41 1
+        boss: SELECT currval('D.S'), currval('stoa.s') => 41 1
+        boss: CREATE SEQUENCE `d.own`; SELECT nextval('d.own') => 1
+        boss: GRANT UPDATE ON s TO ada
+        ada: SELECT nextval('d.s') => error 1142
+        ada: SELECT setval('d.s', 1) => error 1142
+        boss: GRANT UPDATE ON d.s TO ada
+        ada: SELECT nextval('d.s') > 41 => 1",
+    );
+}
+
+fn temporary_tables_are_optimized_without_a_grant(deployment: &mut Deployment) {
+    set_up(deployment, "CREATE TABLE t (a INT)");
+    deployment.ok("boss", "GRANT CREATE TEMPORARY TABLES ON stoa.* TO ada");
+    let mut ada = deployment.connect("ada");
+    ada.ok("CREATE TEMPORARY TABLE t (a INT); INSERT INTO t VALUES (1); OPTIMIZE TABLE t FLUSH; DROP TEMPORARY TABLE t");
+    assert!(ada.run("OPTIMIZE TABLE t").starts_with("error 1142"));
 }

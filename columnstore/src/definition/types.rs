@@ -132,7 +132,7 @@ impl TableDef {
     }
 
     /// Whether the definition requires format version 5, and feature level 2 on a cluster: it has a collation of version 2,
-    /// global keys, row policies, or keys that compare JSON by value.
+    /// global keys, row policies, a generated column that reads another, or keys that compare JSON by value.
     #[doc(hidden)]
     #[must_use]
     pub fn needs_version_5(&self) -> bool {
@@ -140,6 +140,7 @@ impl TableDef {
         let computed = (0..self.columns.len()).filter_map(|ordinal| self.computed(ordinal)?.expression());
         let checks = self.checks.iter().map(|check| check.condition.as_str());
         self.layout.json_by_value
+            || computed.clone().any(|expression| expression.contains(" stoa:chained */"))
             || self.layout.widened
             || super::global_keys::has_global_keys(self)
             || matches!(self.kind(), super::kind::TableKind::GlobalKey | super::kind::TableKind::IngestKeys)

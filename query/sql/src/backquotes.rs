@@ -16,7 +16,7 @@ pub fn in_backquotes(text: &str, mysql: bool) -> String {
     let sql = StoredSql::decode(text);
     // The rules are not shown, because every new definition gets those of queries.
     let dialect = if mysql { Dialect::Stoa } else { sql.dialect };
-    let shown = StoredSql { dialect, rules: StoredRules::default(), is_virtual: false, ..sql };
+    let shown = StoredSql { dialect, rules: StoredRules::default(), is_virtual: false, is_chained: false, ..sql };
     let bare = (mysql || shown != sql).then(|| shown.encode());
     let text = bare.as_deref().unwrap_or(text);
     let Ok(tokens) = rewrite::tokenize(text) else { return text.to_owned() };

@@ -204,6 +204,7 @@ fn checked_definition(writes: &Writes, create: &CreateTable, notices: &mut Vec<S
     collations::resolve_float_keys(writes.cx(), &mut def, |_| true);
     Ddl { writes }.check_primary_key(&def)?;
     expressions::check(writes.queries(), &def)?;
+    def = expressions::with_chain_marks(def);
     def = super::zones::recorded(writes.queries(), &def, |_, _| false)?;
     notices.extend(ttl::zone_warning(&def).map(|warning| indexes::warned(writes.queries(), warning)));
     Ok(def)

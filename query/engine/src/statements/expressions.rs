@@ -56,9 +56,24 @@ pub(crate) fn is_generated(def: &TableDef, ordinal: usize) -> bool {
 
 /// Whether the expression of a generated column reads other generated columns. If it does not, they are left out of its scope, and so out
 /// of a reference to the whole row.
-fn reads_generated(def: &TableDef, text: &str) -> bool {
+fn is_chained(def: &TableDef, ordinal: usize, text: &str) -> bool {
+    if !(0..ordinal).any(|at| is_generated(def, at)) {
+        return false;
+    }
     let given = scope(def, |at| (!is_generated(def, at)).then_some(at));
     !bind(def, &SessionNames::default(), RowValue::Expression(text.to_owned(), given)).is_ok_and(|(_, immutable)| immutable)
+}
+
+/// Marks the generated columns that read others, so that older releases refuse the table.
+pub(crate) fn with_chain_marks(mut def: TableDef) -> TableDef {
+    for ordinal in 0..def.columns.len() {
+        let Some(Computed::Generated(text)) = def.computed(ordinal) else { continue };
+        if is_chained(&def, ordinal, text) {
+            let computed = Computed::Generated(StoredSql { is_chained: true, ..StoredSql::decode(text) }.encode());
+            def = def.with_computed(ordinal, Some(computed));
+        }
+    }
+    def
 }
 
 /// The columns that the expression of a generated column can read: the given ones, and the generated ones before it.
@@ -68,8 +83,8 @@ pub(crate) fn generation_scope(
     text: &str,
     slot: impl Fn(usize) -> Option<usize>,
 ) -> Arc<RowScope> {
-    let is_chained = (0..ordinal).any(|at| is_generated(def, at)) && reads_generated(def, text);
-    scope(def, |at| slot(at).filter(|_| !is_generated(def, at) || is_chained && at < ordinal))
+    let reads_generated = is_chained(def, ordinal, text);
+    scope(def, |at| slot(at).filter(|_| !is_generated(def, at) || reads_generated && at < ordinal))
 }
 
 /// A default expression, which reads no columns. It has the rules of queries, as where a statement says DEFAULT.

@@ -38,6 +38,7 @@ fn resolved_at_execution(statement: &mut Statement) -> Vec<&mut String> {
         | Statement::Copy(Copy::From(CopyFrom { table, .. }))
         | Statement::Show(Show { table: Some(table), .. })
         | Statement::DropIndex { table: Some(table), .. }
+        | Statement::Optimize { table, .. }
         | Statement::Describe { name: table } => vec![table],
         Statement::CreateTable(CreateTable { like: Some(like), .. }) => vec![&mut like.table],
         Statement::CheckTable { tables } => tables.iter_mut().collect(),

@@ -15,6 +15,7 @@ use arrow::array::{AsArray, RecordBatch};
 use arrow::datatypes::Int64Type;
 use stoa_error::Cause;
 use stoa_exec::CancelToken;
+use stoa_plan::names::{TableName, qualified};
 use stoa_sql::{NumberCall, Statement, quote_identifier};
 
 use super::compile::compile_update;
@@ -46,9 +47,7 @@ impl Numbering<'_> {
             NumberCall::Next(name) => {
                 self.check_sequence(name, SequenceAccess::Advance)?;
                 let number = self.take_numbers(name, 1, None, cancel)?.first;
-                let mut numbers = self.writes.numbers.lock();
-                numbers.last = Some(number);
-                numbers.by_sequence.insert(name.to_lowercase(), number);
+                self.note_numbers(name, number);
                 Ok(number)
             }
             NumberCall::Current(name) => {
@@ -57,7 +56,7 @@ impl Numbering<'_> {
                     .numbers
                     .lock()
                     .by_sequence
-                    .get(&name.to_lowercase())
+                    .get(&self.session_key(name))
                     .copied()
                     .ok_or_else(|| not_yet(format!("currval('{name}')")))
             }
@@ -71,7 +70,13 @@ impl Numbering<'_> {
     pub(super) fn note_numbers(&self, sequence: &str, last: i64) {
         let mut numbers = self.writes.numbers.lock();
         numbers.last = Some(last);
-        numbers.by_sequence.insert(sequence.to_lowercase(), last);
+        numbers.by_sequence.insert(self.session_key(sequence), last);
+    }
+
+    /// The same text for the plain and the qualified name of a sequence.
+    fn session_key(&self, sequence: &str) -> String {
+        let (database, table) = TableName::decode(sequence).resolve(self.writes.store().database_name());
+        qualified(database, table).to_lowercase()
     }
 
     /// Takes consecutive numbers above the `explicit` values of a statement. Afterwards, no coordinator generates any of those values.

@@ -20,6 +20,8 @@ const INVOKER_MARK: &str = " /* stoa:invoker */";
 const QUERY_RULES_MARK: &str = " /* stoa:query_rules */";
 /// Follows the expression of a generated column that is declared VIRTUAL.
 const VIRTUAL_MARK: &str = " /* stoa:virtual */";
+/// Follows a generated column that reads other generated columns. `TableDef::needs_version_5` looks for it.
+const CHAINED_MARK: &str = " /* stoa:chained */";
 /// Precede the name of the time zone. MySQL's clients strip comments unless they have a version, and no server has this one.
 const ZONE_MARKS: [&str; 2] = [" /* stoa:time_zone '", " /*!99998 stoa:time_zone '"];
 /// Follows that name.
@@ -60,6 +62,8 @@ pub struct StoredSql<'a> {
     pub on_update: bool,
     /// It generates a column that is declared VIRTUAL. That changes only how the column is reported.
     pub is_virtual: bool,
+    /// It generates a column from other generated columns, which older releases would read as NULL.
+    pub is_chained: bool,
 }
 
 impl<'a> StoredSql<'a> {
@@ -82,8 +86,9 @@ impl<'a> StoredSql<'a> {
         let text = query.unwrap_or(sql.text);
         let (text, rules) =
             text.strip_suffix(QUERY_RULES_MARK).map_or((text, StoredRules::Legacy), |text| (text, StoredRules::Query));
+        let (text, is_chained) = text.strip_suffix(CHAINED_MARK).map_or((text, false), |text| (text, true));
         let (text, is_virtual) = text.strip_suffix(VIRTUAL_MARK).map_or((text, false), |text| (text, true));
-        StoredSql { text, rules, is_virtual, as_invoker: query.is_some(), on_update: default.is_some(), ..sql }
+        StoredSql { text, rules, is_virtual, is_chained, as_invoker: query.is_some(), on_update: default.is_some(), ..sql }
     }
 
     /// An encoded expression with [`StoredRules::Query`]. It is unchanged if no part of it is in the MySQL dialect.
@@ -111,7 +116,7 @@ impl<'a> StoredSql<'a> {
     pub(crate) fn encode_for(self, mysql: bool) -> String {
         let mut stored = self.dialect.mark() + self.text;
         // The space keeps a comment of the user from being read as a setting.
-        if [VIRTUAL_MARK, QUERY_RULES_MARK, INVOKER_MARK, NATIVE_TYPES_MARK, ON_UPDATE]
+        if [VIRTUAL_MARK, CHAINED_MARK, QUERY_RULES_MARK, INVOKER_MARK, NATIVE_TYPES_MARK, ON_UPDATE]
             .iter()
             .any(|mark| self.text.ends_with(mark))
             || split_zone(self.text).1.is_some()
@@ -119,6 +124,7 @@ impl<'a> StoredSql<'a> {
             stored.push(' ');
         }
         stored.extend(self.is_virtual.then_some(VIRTUAL_MARK));
+        stored.extend(self.is_chained.then_some(CHAINED_MARK));
         stored.extend((self.rules == StoredRules::Query).then_some(QUERY_RULES_MARK));
         stored.extend(self.as_invoker.then_some(INVOKER_MARK));
         stored.push_str(&self.zone_comment(mysql));
@@ -230,15 +236,24 @@ mod tests {
 
     #[test]
     fn a_text_that_spells_a_mark_keeps_its_settings() {
-        let spelled = [QUERY_RULES_MARK, INVOKER_MARK, NATIVE_TYPES_MARK, ON_UPDATE, " /* stoa:time_zone 'UTC' */"]
-            .map(|mark| [format!("a{mark}"), format!("'{mark}'")]);
+        let spelled = [
+            VIRTUAL_MARK,
+            CHAINED_MARK,
+            QUERY_RULES_MARK,
+            INVOKER_MARK,
+            NATIVE_TYPES_MARK,
+            ON_UPDATE,
+            " /* stoa:time_zone 'UTC' */",
+        ]
+        .map(|mark| [format!("a{mark}"), format!("'{mark}'")]);
         for text in spelled.as_flattened() {
-            for bits in 0..64 {
+            for bits in 0..256 {
                 let [is_mysql, as_invoker, native_types, on_update] = [1, 2, 4, 8].map(|bit| bits & bit != 0);
                 let dialect = if is_mysql { Dialect::mysql("ANSI") } else { Dialect::Stoa };
                 let zone = (bits & 16 != 0).then_some(Zone::Offset(3600));
-                let rules = if bits >= 32 { StoredRules::Query } else { StoredRules::Legacy };
-                let sql = StoredSql { text, dialect, rules, zone, as_invoker, native_types, on_update };
+                let rules = if bits & 32 != 0 { StoredRules::Query } else { StoredRules::Legacy };
+                let [is_virtual, is_chained] = [64, 128].map(|bit| bits & bit != 0);
+                let sql = StoredSql { text, dialect, rules, zone, as_invoker, native_types, on_update, is_virtual, is_chained };
                 let stored = sql.encode();
                 let decoded = StoredSql::decode(&stored);
                 assert_eq!(StoredSql { text: decoded.text.trim_end(), ..decoded }, sql);

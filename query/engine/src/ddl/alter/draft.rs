@@ -115,6 +115,7 @@ impl<'s> Draft<'s> {
         let is_new_check = |name: &str| draft.new_checks.iter().any(|new| new == name);
         draft.def =
             expressions::with_query_rules(writes.queries(), draft.def.clone(), |at| draft.columns[at].computed, is_new_check);
+        draft.def = expressions::with_chain_marks(draft.def.clone());
         if let Some(next) = draft.next_id {
             draft.restart_auto_increment(next);
         }
