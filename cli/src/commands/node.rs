@@ -236,7 +236,7 @@ pub(crate) fn coordinator_with_defaults(args: &CoordinatorArgs, further: &Furthe
     let machine = Machine::watch(&args.node.data)?;
     let slow_query = Duration::from_secs_f64(args.node.slow_query);
     settings::configure_history(&global, &history, HistoryOptions { slow_query, ..further.monitoring.history });
-    let _history = shared.history.persist(&args.node.data, machine.has_room())?;
+    let statements = shared.history.clone();
     let _transactions = Watch::start(&shared)?;
     let _watermarks = WatermarkFile::open(&shared, &args.node.data)?;
     let _supervisor = supervise(args, further, &security, &shared)?;
@@ -248,6 +248,9 @@ pub(crate) fn coordinator_with_defaults(args: &CoordinatorArgs, further: &Furthe
     let listener = serve_coordinator(&io, &args.node.listen, &security, args.node.limits(), Arc::new(service.clone()))?;
     let address = args.advertise.clone().unwrap_or_else(|| listener.address().to_string());
     membership.begin(&address)?;
+    // Opening the history applies its limits, and those from SQL are in the catalog that was just read.
+    current_settings(&admin);
+    let _history = statements.persist(&args.node.data, machine.has_room())?;
     membership.recover_by_itself()?;
     if args.bootstrap {
         membership.bootstrap()?;

@@ -160,8 +160,11 @@ fn users_see_their_own_history_on_all_coordinators() {
     };
     check("boss", ["1,50000,1", "1,1,NODE"]);
     check("bob", ["0,,0", ",0,"]);
+    through(0, "boss", "SET PERSIST history_size = '1GiB'");
     cluster.stop();
-    cluster.start_again();
+    // The setting overrides the option from the start.
+    let started = stoa(&["cluster", "start", "--dir", cluster.dir()]).env("STOA_HISTORY_SIZE", "0").output().unwrap();
+    assert!(started.status.success(), "{}", text(&started));
     check("ada", ["1,50000,0", "1,0,NODE"]);
 
     assert!(!is_in_a_file(cluster.path(), "sesame"));

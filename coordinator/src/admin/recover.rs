@@ -59,6 +59,7 @@ impl ClusterAdmin {
         }
         let copies = held.values().filter_map(|held| Metadata::decode_copy(&held.catalog).ok());
         let newest = copies.max_by_key(|copy| copy.catalog.version).unwrap_or_default();
+        check_accounts(&self.metadata(), &newest)?;
         Ok((catalog, Supplement::clone(&newest.supplement), findings))
     }
 }
@@ -78,6 +79,17 @@ fn check_identities(held: &BTreeMap<String, Holdings>, nodes: &BTreeMap<String, 
         }
     }
     Ok(())
+}
+
+/// Accounts are merged by name. The members of a role would get the privileges of a user of that name, and a recovered user the roles
+/// and the old password of its namesake.
+fn check_accounts(current: &Metadata, recovered: &Metadata) -> Result<()> {
+    let is_role = |name: &&String| recovered.supplement.accounts.get(*name).is_some_and(|details| details.role.is_some());
+    let is_user = |name: &&String| recovered.catalog.users.contains_key(*name);
+    let shared = current.catalog.users.keys().find(is_role).or_else(|| current.supplement.accounts.keys().find(is_user));
+    let Some(name) = shared else { return Ok(()) };
+    let what = format!("this coordinator and the recovered catalog have different accounts named '{name}'");
+    Err(Error::Invalid(format!("{what}: drop it here, or start again with an empty data directory")))
 }
 
 /// RECOVER adds nothing to a catalog, and takes nothing from it.
@@ -100,4 +112,32 @@ fn table(findings: &[Finding]) -> Result<Outcome> {
     };
     let rows: Vec<_> = findings.iter().map(row).collect();
     text_table(&["Action", "Database", "Ordinal", "Host", "Port", "Position", "Details"], &rows)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use stoa_catalog::internal::{AccountChange, apply};
+
+    use super::*;
+
+    fn with(changes: Vec<AccountChange>) -> Metadata {
+        let (mut catalog, mut supplement) = (Catalog::default(), Supplement::default());
+        apply(&mut catalog, &mut supplement, &Proposal::Supplement(SupplementChange::Accounts(changes))).unwrap();
+        Metadata { catalog: Arc::new(catalog), supplement: Arc::new(supplement) }
+    }
+
+    #[test]
+    fn different_accounts_of_one_name_are_not_merged() {
+        let user = || AccountChange::CreateUser("Admin".into(), "hash".into());
+        let (plain, role) = (with(vec![user()]), with(vec![AccountChange::CreateRole("admin".into())]));
+        let rotating = with(vec![user(), AccountChange::RetainPassword("admin".into(), true)]);
+        for (current, recovered) in [(&plain, &role), (&role, &plain), (&rotating, &plain)] {
+            assert!(check_accounts(current, recovered).is_err_and(|error| error.to_string().contains("named 'admin'")));
+        }
+        for (current, recovered) in [(&plain, &plain), (&plain, &rotating), (&role, &role), (&Metadata::default(), &role)] {
+            assert!(check_accounts(current, recovered).is_ok());
+        }
+    }
 }
