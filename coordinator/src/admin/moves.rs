@@ -285,7 +285,7 @@ impl ClusterAdmin {
     }
 
     /// What leaves report, asked now.
-    pub(super) fn ask_reports(&self, which: impl Fn(&Leaf) -> bool) -> BTreeMap<NodeId, Report> {
+    pub(crate) fn ask_reports(&self, which: impl Fn(&Leaf) -> bool) -> BTreeMap<NodeId, Report> {
         let nothing = Arc::new(Orders::default());
         let answers = self.ask_leaves(which, |leaf| leaf.heartbeat(&nothing));
         answers.into_iter().filter_map(|(id, _, report)| Some((id, report.ok()?))).collect()
