@@ -272,12 +272,13 @@ fn sequences_of_other_databases(deployment: &mut Deployment) {
         "boss: SELECT setval('d.s', 40) => 40
         boss: SELECT nextval('d.s'), nextval('s') => 41 1
         boss: SELECT currval('D.S'), currval('stoa.s') => 41 1
+        boss: SELECT max(nextval('d.s')) FROM generate_series(1, 2) => 43
         boss: CREATE SEQUENCE `d.own`; SELECT nextval('d.own') => 1
         boss: GRANT UPDATE ON s TO ada
         ada: SELECT nextval('d.s') => error 1142
         ada: SELECT setval('d.s', 1) => error 1142
         boss: GRANT UPDATE ON d.s TO ada
-        ada: SELECT nextval('d.s') > 41 => 1",
+        ada: SELECT sign(nextval('d.s') - 43) => 1",
     );
 }
 

@@ -2,8 +2,7 @@
 
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
-use crate::Dialect;
-use crate::token::{fold, is_one_of, lex};
+use crate::token::is_one_of;
 
 /// A call about sequences.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -68,13 +67,6 @@ pub(crate) fn sequence(text: &str) -> String {
         Some(quoted) => quoted.replace("\"\"", "\""),
         None => name.to_lowercase(),
     }
-}
-
-/// The qualifier and the name, if a text has both.
-pub(crate) fn qualified_sequence(text: &str) -> Option<[String; 2]> {
-    let tokens: Vec<Token> = lex(text, Dialect::Stoa).ok()?.into_iter().map(|token| token.token).collect();
-    let [Token::Word(qualifier), Token::Period, Token::Word(name)] = tokens.as_slice() else { return None };
-    Some([qualifier, name].map(|word| fold(&word.value, word.quote_style)))
 }
 
 #[cfg(test)]

@@ -62,6 +62,7 @@ impl SequenceSource for SessionSequences {
 
     fn next_values(&self, sequence: &str, count: usize) -> stoa_exec::Result<Vec<i64>> {
         let Self { writes, cancel } = self;
+        let sequence = &writes.numbering().resolve(sequence);
         writes.numbering().check_sequence(sequence, SequenceAccess::Advance).map_err(Error::into_failure)?;
         let range = writes.numbering().take_numbers(sequence, count as i64, None, cancel).map_err(Error::into_failure)?;
         let value = |at: usize| range.first + at as i64 * range.increment;

@@ -6,6 +6,7 @@
 
 mod set_value;
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use arrow::array::{AsArray, RecordBatch};
 use arrow::datatypes::Int64Type;
 use stoa_error::Cause;
 use stoa_exec::CancelToken;
-use stoa_plan::names::{TableName, qualified};
+use stoa_plan::names::{TableName, qualified, relative};
 use stoa_sql::{NumberCall, Statement, quote_identifier};
 
 use super::compile::compile_update;
@@ -39,18 +40,33 @@ impl Numbering<'_> {
         self.writes.store().deployment().check_sequence(name, access)
     }
 
+    /// The name in the catalog of the sequence that a call names. `db.s` is in another database, unless a sequence has that very name.
+    pub(super) fn resolve<'n>(&self, name: &'n str) -> Cow<'n, str> {
+        match name.split_once('.') {
+            Some((database, table))
+                if TableName::decode(name).database.is_none() && self.writes.store().table(name).is_none() =>
+            {
+                let qualified = qualified(database.trim_matches('"'), table.trim_matches('"'));
+                relative(&qualified, self.writes.store().database_name()).to_owned().into()
+            }
+            _ => name.into(),
+        }
+    }
+
     /// What a call about sequences gives.
     pub(crate) fn number(&self, call: &NumberCall, cancel: &CancelToken) -> Result<i64> {
         let not_yet =
             |what: String| Error::Invalid(format!("{what} has no current value: nextval was not called in this session"));
         match call {
             NumberCall::Next(name) => {
+                let name = &self.resolve(name);
                 self.check_sequence(name, SequenceAccess::Advance)?;
                 let number = self.take_numbers(name, 1, None, cancel)?.first;
                 self.note_numbers(name, number);
                 Ok(number)
             }
             NumberCall::Current(name) => {
+                let name = &self.resolve(name);
                 existing(self.writes.store(), name).map_err(|_| no_sequence(name))?;
                 self.writes
                     .numbers
@@ -60,7 +76,7 @@ impl Numbering<'_> {
                     .copied()
                     .ok_or_else(|| not_yet(format!("currval('{name}')")))
             }
-            NumberCall::Set { name, value, called } => self.set_number(name, *value, *called, cancel),
+            NumberCall::Set { name, value, called } => self.set_number(&self.resolve(name), *value, *called, cancel),
             NumberCall::Last => self.writes.numbers.lock().last.ok_or_else(|| not_yet("lastval()".to_owned())),
             NumberCall::LastInsertId => Ok(self.writes.cx().diagnostics.last_insert_id()),
         }

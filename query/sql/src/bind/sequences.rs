@@ -7,9 +7,7 @@ use stoa_plan::{DataType, Expr};
 use super::expression::constant_text;
 use super::literals::{cast, string};
 use super::{Calls, Expressions};
-use crate::search_path::SearchPath;
-use crate::sequence_calls::{qualified_sequence, sequence};
-use crate::{Catalog, SqlError};
+use crate::SqlError;
 
 impl Expressions<'_, '_> {
     /// Binds `nextval`, `setval`, `currval` or `lastval`.
@@ -19,10 +17,10 @@ impl Expressions<'_, '_> {
             let place = if in_view { "a view" } else { "a stored expression" };
             return Err(SqlError::unsupported(format!("{}() in {place}", function.name())));
         }
-        let (mut args, catalog) = (Vec::with_capacity(written.len()), self.namespace.catalog);
+        let mut args = Vec::with_capacity(written.len());
         for (at, arg) in written.iter().enumerate() {
             args.push(match at {
-                0 => self.calls().sequence_name(arg, catalog)?,
+                0 => self.calls().sequence_name(arg)?,
                 1 => self.expr(arg)?,
                 _ => cast(self.condition(arg)?, DataType::Int64)?,
             });
@@ -32,26 +30,15 @@ impl Expressions<'_, '_> {
 }
 
 impl Calls<'_, '_> {
-    fn sequence_name(&mut self, written: &Ast, catalog: &dyn Catalog) -> Result<Expr, SqlError> {
+    fn sequence_name(&mut self, written: &Ast) -> Result<Expr, SqlError> {
         let name = match written {
             Ast::Cast { expr, data_type: SqlType::Regclass, .. } => self.expr(expr)?,
             other => self.expr(other)?,
         };
         match constant_text(&name) {
-            Some(name) => Ok(string(&sequence_key(name, catalog))),
+            Some(name) => Ok(string(&crate::sequence_calls::sequence(name))),
             None if name.data_type() == DataType::Null => Ok(name),
             None => Err(SqlError::unsupported("a sequence name that is not a constant string")),
         }
-    }
-}
-
-/// The name in the catalog of the sequence that a text names. `db.s` is in another database, unless a sequence has that very name.
-fn sequence_key(text: &str, catalog: &dyn Catalog) -> String {
-    let plain = sequence(text);
-    match qualified_sequence(text) {
-        Some([database, name]) if catalog.stored_relation(&plain).is_none() => {
-            SearchPath::Session.key(catalog, None, Some(database.as_str()), &name).0
-        }
-        _ => plain,
     }
 }
