@@ -1,22 +1,17 @@
 //! The recycle bin of a cluster. Dropped objects stay in the catalog with their grants, so their copies fail over and move like others.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use stoa_catalog::{Command, FeatureLevel, LeafState, NodeId};
+use stoa_catalog::{Command, FeatureLevel};
 use stoa_columnstore::{SchemaChange, TableDef};
 use stoa_engine::{ClusterStore, Dropped, Error, RecycleBin, Result, Store};
 use stoa_rpc::internal::DdlStep;
 use stoa_rpc::leaf::REFERENCE;
-use stoa_rpc::replication::Report;
 
 use super::Cluster;
 use crate::admin::restore::is_being_restored;
 use crate::admin::{TableClass, invalid};
-
-/// Loads can use up this much between two heartbeats, so the leaves are asked.
-const NEARLY_FULL: u64 = 256 << 20;
 
 impl RecycleBin for Cluster {
     fn retention(&self) -> Duration {
@@ -44,17 +39,9 @@ impl RecycleBin for Cluster {
         if let Some(lease) = &self.lease {
             return lease.grant.free_space;
         }
-        let (admin, catalog) = (&self.shared.admin, self.shared.admin.catalog());
-        let least = |reports: BTreeMap<NodeId, Report>| {
-            let online = reports.into_iter().filter(|(id, _)| catalog.is_online(*id)).map(|(_, report)| report);
-            online
-                .filter(|report| report.copies.iter().any(|copy| copy.ordinal != REFERENCE))
-                .filter_map(|report| report.free)
-                .min()
-        };
-        let reported = least(admin.supervision().reports())?;
-        let asked = || least(admin.ask_reports(|leaf| leaf.state == LeafState::Online));
-        Some((reported < NEARLY_FULL).then(asked).flatten().unwrap_or(reported))
+        let (catalog, reports) = (self.shared.admin.catalog(), self.shared.admin.supervision().reports());
+        let online = reports.iter().filter(|(id, _)| catalog.is_online(**id)).map(|(_, report)| report);
+        online.filter(|report| report.copies.iter().any(|copy| copy.ordinal != REFERENCE)).filter_map(|report| report.free).min()
     }
 
     fn database_bytes(&self, key: &str) -> u64 {
@@ -87,6 +74,9 @@ impl RecycleBin for Cluster {
         };
         if let Err(error) = cluster.tables().iter().try_for_each(update) {
             tracing::debug!(database = database.name, %error, "a leaf will receive the definitions when the tables are used");
+        }
+        if database.dropped().is_none() {
+            admin.archivers.close(admin, &database.name);
         }
         Ok(())
     }

@@ -78,6 +78,8 @@ fn drop_on_a_small_disk(disk: &SmallDisk, sql: &dyn Fn(&str)) {
     let load = "CREATE OR REPLACE TABLE t AS SELECT random() AS x FROM generate_series(1, 200000)";
     for _ in 0..14 {
         sql(load);
+        // A leaf keeps the files of purged tables for a second, for queries that are starting.
+        wait_until("there is room for another table", || fs4::available_space(disk.outside_path()).unwrap() > 5 << 20);
     }
     // New rows need more room than the reserve for deletions.
     sql("INSERT INTO t SELECT random() FROM generate_series(1, 250000)");
