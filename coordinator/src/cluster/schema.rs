@@ -112,6 +112,9 @@ impl Cluster {
             let database = self.view()?;
             if !def.reference {
                 database.placement()?;
+            } else if table.name != def.name {
+                // A leaf that missed the renames could not tell two tables apart that have swapped their names.
+                self.shared.ready_for_reference(&database.name)?;
             }
             for address in database.leaves.iter().filter(|_| def.is_locked() || change.dropped().is_some()) {
                 if !self.shared.leaves.leaf(address)?.has_atomic_ddl() {
