@@ -14,6 +14,7 @@
 //! | Modules | Responsibility |
 //! |---|---|
 //! | `error`, `snapshot_holds`, `clock`, `checksum`, `disk` | Errors, retained and commit timestamps, the file system interface, memory maps |
+//! | `position`, `spool` | Places in the log; files that are kept for the archive |
 //! | `cache` | Memory accounting and eviction of footers and open columns |
 //! | `predicate`, `values` | Filter conditions; storable types, sizes and shard hashes |
 //! | `encoding` | Compressed columns |
@@ -37,9 +38,11 @@ mod error;
 mod index;
 mod log;
 mod options;
+mod position;
 pub mod predicate;
 mod segment;
 mod snapshot_holds;
+mod spool;
 mod table;
 mod values;
 mod version;
@@ -48,10 +51,12 @@ mod version;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::cache::{CacheStatistics, ColumnCache, Hold, QueryMemory};
-    pub use crate::database::backup::BackupManifest;
+    pub use crate::database::archived_log::{AddedSegment, ArchivedLog, ArchivedRecord, Continuity};
+    pub use crate::database::backup::{BackupManifest, verify_backup_file};
     pub use crate::database::copy::resync::Resync;
     pub use crate::database::deadlock::{Deadlock, Resolution, deadlock_error};
     pub use crate::database::pending_commit::PendingCommit;
+    pub use crate::database::replay::{InDoubt, Replay, commits_decided};
     pub use crate::database::replication::small_records;
     pub use crate::database::reserve_of;
     pub use crate::database::staging::{discard_received, uses_file};
@@ -64,18 +69,20 @@ pub mod internal {
     pub use crate::definition::indexes::{TableIndex, ordered_column, table_indexes};
     pub use crate::definition::row_policies::RowPolicy;
     pub use crate::disk::mapped::has_excess_mappings;
-    pub use crate::disk::private::{create_private_folder, private_file};
+    pub use crate::disk::private::{create_private_folder, private_file, replace_file};
     pub use crate::disk::reserve::Reserve;
     pub use crate::disk::waiting::without_waiting;
     pub use crate::index::alphabet::Alphabet;
     pub use crate::index::key_encoding::{KeyRanges, MAX_KEY_BYTES};
     pub use crate::index::zone::ZoneMaps;
     pub use crate::log::journal::Journal;
+    pub use crate::log::record_time::record_time;
     pub use crate::log::sync_time::recent_sync_time;
     pub use crate::segment::NewFile;
     pub use crate::segment::collated_filter::CollatedFilter;
     pub use crate::segment::index_reader::IndexReader;
     pub use crate::segment::pinned_footer::PinnedFooter;
+    pub use crate::spool::{DEFAULT_SPOOL_LIMIT, set_spool_limit, spooled_bytes};
     pub use crate::table::address::segment_of_address;
     pub use crate::table::bounds::ColumnBounds;
     pub use crate::values::widening::widens;

@@ -14,6 +14,7 @@ use crate::disk::Disk;
 use crate::disk::reserve::BALLAST;
 use crate::error::{corrupt, io_error};
 use crate::log::Change;
+use crate::position::Position;
 use crate::version::{BASE_VERSION, FORMAT_VERSION, NATIVE_VERSION};
 use crate::{Error, Result, log};
 
@@ -196,10 +197,7 @@ pub(crate) fn remove_leftovers(catalog: &Catalog) -> Result<()> {
         let entries = files.disk.list(folder).map_err(io_error(folder))?;
         Ok(entries.into_iter().map(|(name, is_folder)| (folder.join(name), is_folder)).collect())
     };
-    let remove = |path: &Path, is_folder: bool| {
-        let removed = if is_folder { files.disk.remove_folder(path) } else { files.disk.remove(path) };
-        removed.map_err(io_error(path))
-    };
+    let remove = |path: &Path, is_folder: bool| remove_or_spool(files, path, is_folder).map_err(io_error(path));
     for (table, is_folder) in entries(&files.tables())? {
         let id = table.file_name().and_then(|name| name.to_str()?.parse().ok());
         let known = id.and_then(|id| catalog.table_of(id)).is_some_and(|known| table.ends_with(known.id.to_string()));
@@ -216,6 +214,17 @@ pub(crate) fn remove_leftovers(catalog: &Catalog) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// Removes a file or folder, apart from the segments that the archive may lack.
+fn remove_or_spool(files: &Files, path: &Path, is_folder: bool) -> std::io::Result<()> {
+    if !is_folder {
+        return if files.spool.keep_segment(path) { Ok(()) } else { files.disk.remove(path) };
+    }
+    if files.spool.is_on() {
+        files.disk.list(path)?.iter().try_for_each(|(name, is_folder)| remove_or_spool(files, &path.join(name), *is_folder))?;
+    }
+    files.disk.remove_folder(path)
 }
 
 /// Hands the state files of materialized views to their segments, and removes the others. The directory can do without any of them.
@@ -247,11 +256,13 @@ pub(crate) fn missing_segment(catalog: &Catalog) -> Result<Option<PathBuf>> {
     Ok(None)
 }
 
-/// Removes the log files whose numbers `done` accepts.
-pub(crate) fn remove_logs(files: &Files, done: impl Fn(u64) -> bool) -> Result<()> {
-    for number in log::files(&*files.disk, &files.root)?.into_iter().filter(|number| done(*number)) {
+/// Removes the log files before `first_log`, which a manifest at `checkpoint` has replaced, and the empty ones after `last_log`.
+pub(crate) fn remove_logs(files: &Files, checkpoint: Position, first_log: u64, last_log: u64) -> Result<()> {
+    for number in log::files(&*files.disk, &files.root)?.into_iter().filter(|number| !(first_log..=last_log).contains(number)) {
         let path = log::file_path(&files.root, number);
-        files.disk.remove(&path).map_err(io_error(&path))?;
+        if number >= first_log || !files.spool.keep_log(&path, number, checkpoint) {
+            files.disk.remove(&path).map_err(io_error(&path))?;
+        }
     }
     Ok(())
 }

@@ -24,7 +24,9 @@ use crate::disk::rationed::RationedDisk;
 use crate::disk::reserve::{Purpose, Reserve};
 use crate::log::{Change, FileEntry, InsertedRows, SegmentEntry};
 use crate::options::integrity::Integrity;
+use crate::position::Position;
 use crate::segment::{Claims, Segment, SegmentDisk, StateFolder, WakeIndexer};
+use crate::spool::Spool;
 use crate::table::{Partition, Stored, Table, distinct_files};
 use crate::{Error, Result};
 use prepared::Prepared;
@@ -44,6 +46,7 @@ pub(crate) struct Files {
     /// `None`: index files are neither read nor written.
     pub(crate) indexer: Option<WakeIndexer>,
     pub(crate) states: Arc<StateFolder>,
+    pub(crate) spool: Arc<Spool>,
     /// The format version of the directory. Locked while the version file is written.
     pub(crate) version: parking_lot::Mutex<u32>,
 }
@@ -53,6 +56,7 @@ impl Files {
     pub(crate) fn new(disk: Arc<dyn Disk>, root: PathBuf) -> Files {
         let states = Arc::new(StateFolder::of(&root));
         Files {
+            spool: Arc::new(Spool::off(Arc::clone(&disk), &root)),
             disk,
             root,
             reserve: None,
@@ -84,6 +88,7 @@ impl Files {
             integrity: self.integrity.clone(),
             indexer: self.indexer.clone(),
             states: Arc::clone(&self.states),
+            spool: Arc::clone(&self.spool),
         }
     }
 
@@ -169,6 +174,11 @@ impl Catalog {
             decided: BTreeMap::new(),
             is_recovering: false,
         }
+    }
+
+    /// Its last record.
+    pub(crate) fn position(&self) -> Position {
+        Position { lsn: self.sequence, term: self.term, checksum: self.checksum }
     }
 
     /// A table, by its name without regard to case.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::{Catalog, Files, directory, updated_rows};
 use crate::disk::Disk;
 use crate::error::{corrupt, io_error};
+use crate::log::record_time::record_time;
 use crate::{Result, log};
 
 /// Syncs the log that an earlier process wrote, which may have ended before it did: recovery builds on these records.
@@ -38,6 +39,7 @@ pub(crate) fn recover(catalog: &mut Catalog, first_log: u64, cut: &mut dyn FnMut
         let read = log::read_file(&path, &bytes, next, &mut |record| {
             let changes = log::decode_changes(record.body).map_err(|what| corrupt(&path, &what))?;
             let lsn = record.lsn;
+            files.spool.clock.observe(record_time(record.body).unwrap_or(0));
             for change in &changes {
                 catalog.apply(change).map_err(|e| corrupt(&path, &format!("record {lsn} cannot be applied ({e})")))?;
             }

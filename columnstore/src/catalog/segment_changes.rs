@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use super::{Catalog, Files};
-use crate::log::{Change, SegmentEntry};
+use crate::log::{Change, FileEntry, SegmentEntry};
 use crate::segment::{FileFingerprint, Segment};
 use crate::table::{Partition, Stored};
 
@@ -34,24 +34,23 @@ pub(super) fn entries(change: &Change) -> &[crate::log::SegmentEntry] {
     if let Change::Attach { segments, .. } | Change::Rewrite { segments, .. } = change { segments } else { &[] }
 }
 
-/// The files of the segments that changes add, with their fingerprints.
+/// The files that changes add, each with its table and partition.
+pub(crate) fn added_entries(changes: &[Change]) -> impl Iterator<Item = ((u64, usize), &FileEntry)> {
+    let placed = changes.iter().flat_map(within).filter_map(|change| match change {
+        Change::Attach { table, partition, segments } | Change::Rewrite { table, partition, segments, .. } => {
+            Some(((*table, *partition), segments))
+        }
+        _ => None,
+    });
+    let files = placed.flat_map(|(place, segments)| segments.iter().flat_map(SegmentEntry::files).map(move |file| (place, file)));
+    files.filter(|(_, file)| file.is_new)
+}
+
+/// Their paths and fingerprints.
 pub(crate) fn added_paths(files: &Files, changes: &[Change]) -> Vec<(PathBuf, FileFingerprint)> {
-    let mut paths = Vec::new();
-    for change in changes {
-        let (table, partition, segments): (u64, usize, &[SegmentEntry]) = match change {
-            Change::Attach { table, partition, segments } | Change::Rewrite { table, partition, segments, .. } => {
-                (*table, *partition, segments)
-            }
-            Change::Prepare { changes, .. } => {
-                paths.extend(added_paths(files, changes));
-                continue;
-            }
-            _ => continue,
-        };
-        let added = segments.iter().flat_map(SegmentEntry::files).filter(|file| file.is_new);
-        paths.extend(added.map(|file| (files.segment_path(table, partition, file.id), file.written)));
-    }
-    paths
+    added_entries(changes)
+        .map(|((table, partition), file)| (files.segment_path(table, partition, file.id), file.written))
+        .collect()
 }
 
 /// The segments that a change removes from a state.

@@ -13,6 +13,7 @@ use arrow::array::ArrayRef;
 use stoa_schema::names::{LocalName, TableName};
 
 use super::Database;
+use super::head::Role;
 use super::insert::RecordBudget;
 use crate::catalog::{Catalog, Files};
 use crate::definition::TableDef;
@@ -20,7 +21,7 @@ use crate::definition::kind::TableKind;
 use crate::disk::{Disk, LocalDisk};
 use crate::error::{corrupt, io_error};
 use crate::log::{Change, SegmentEntry};
-use crate::segment::{Segment, VerifiedFile};
+use crate::segment::{FileFingerprint, Segment, VerifiedFile};
 use crate::table::{Partition, Stored, Table};
 use crate::{Error, Result};
 
@@ -28,6 +29,7 @@ use crate::{Error, Result};
 pub type FetchFile<'a> = dyn FnMut(&str, u64, &mut dyn FnMut(&[u8]) -> Result<()>) -> Result<()> + 'a;
 
 /// The state that a backup copies.
+#[derive(Clone)]
 pub struct BackupSource {
     pub(super) catalog: Arc<Catalog>,
 }
@@ -62,6 +64,13 @@ impl BackupSource {
     #[must_use]
     pub fn lsn(&self) -> u64 {
         self.catalog.sequence
+    }
+
+    /// The last record of the state.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn position(&self) -> crate::Position {
+        self.catalog.position()
     }
 
     /// The definition of a table, by its name without regard to case.
@@ -118,12 +127,48 @@ impl BackupSource {
 /// The end of the names of segment files in a backup.
 const SEGMENT: &str = ".segment";
 
-fn name(segment: &Segment) -> String {
-    format!("{}-{:016x}-{}{SEGMENT}", segment.id(), segment.fingerprint().footer_checksum, segment.fingerprint().length)
+pub(super) fn name(segment: &Segment) -> String {
+    segment.fingerprint().backup_name(segment.id())
+}
+
+impl FileFingerprint {
+    /// The name in a backup of the segment file with this content and an ID.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn backup_name(self, id: u64) -> String {
+        format!("{id}-{:016x}-{}{SEGMENT}", self.footer_checksum, self.length)
+    }
+
+    /// The fingerprint in such a name.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn of_backup_name(name: &str) -> Option<FileFingerprint> {
+        let (checksum, length) = name.strip_suffix(SEGMENT)?.split_once('-')?.1.split_once('-')?;
+        Some(FileFingerprint { length: length.parse().ok()?, footer_checksum: u64::from_str_radix(checksum, 16).ok()? })
+    }
+}
+
+/// Verifies the downloaded file of a segment, whatever its table.
+///
+/// # Errors
+/// [`Error::Corrupt`] if it is damaged or another one; [`Error::Io`].
+pub fn verify_backup_file(path: &Path, expected: FileFingerprint) -> Result<()> {
+    open_verified(&LocalDisk, path, expected).map(drop)
+}
+
+pub(super) fn open_verified(disk: &dyn Disk, path: &Path, expected: FileFingerprint) -> Result<VerifiedFile> {
+    let file = VerifiedFile::open(disk, path)?;
+    if file.fingerprint() == expected { Ok(file) } else { Err(corrupt(path, "it is another segment")) }
 }
 
 /// Writes the file of a segment from a backup and verifies it; errors name the file as it is called in the backup.
-fn fetch_segment(disk: &dyn Disk, name: &str, segment: &Segment, fsync: bool, fetch: &mut FetchFile<'_>) -> Result<()> {
+pub(super) fn fetch_segment(
+    disk: &dyn Disk,
+    name: &str,
+    segment: &Segment,
+    fsync: bool,
+    fetch: &mut FetchFile<'_>,
+) -> Result<()> {
     let path = segment.path();
     if let Some(folder) = path.parent() {
         disk.create_folder(folder).map_err(io_error(folder))?;
@@ -290,7 +335,7 @@ impl BackupTable {
     }
 }
 
-fn decode(manifest: &[u8], files: &Arc<Files>) -> Result<Catalog> {
+pub(super) fn decode(manifest: &[u8], files: &Arc<Files>) -> Result<Catalog> {
     let decoded = Catalog::decode(manifest, files);
     decoded.map(|(catalog, _)| catalog).map_err(|what| corrupt(Path::new("manifest"), &what))
 }
@@ -309,6 +354,14 @@ fn backed_up(catalog: &Catalog) -> Catalog {
 fn is_empty(catalog: &Catalog) -> bool {
     let live = backed_up(catalog);
     live.tables.is_empty() && live.views.is_empty()
+}
+
+/// The state after the last record, and the wait until that is durable and replicated.
+pub(super) fn newest_state(database: &Database) -> (Arc<Catalog>, impl FnOnce() -> Result<()>) {
+    let head = database.head.lock();
+    let (lsn, failures) = (head.catalog.sequence, database.group_commit.lock().recovered.len());
+    let waits = database.options.fsync || matches!(head.role, Role::Master(_));
+    (Arc::clone(&head.catalog), move || if waits { database.wait_on_disk(lsn, failures) } else { Ok(()) })
 }
 
 impl Database {

@@ -16,11 +16,12 @@ use super::group_commit::{LogEnd, Uncommitted};
 use super::head::{Head, Role};
 use super::headroom;
 use super::lazy_resolutions::lazily_resolved;
-use super::log_tail::{LogRecord, position};
+use super::log_tail::LogRecord;
 use super::pending_commit::Logged;
 use crate::catalog::Catalog;
 use crate::catalog::directory::remove_logs;
 use crate::catalog::segment_changes::{added_files, drop_empty_segments, removed_segments};
+use crate::log::record_time::append_time;
 use crate::log::{self, Change, LogWriter, encode_changes};
 use crate::options::Durability;
 use crate::segment::Segment;
@@ -80,7 +81,10 @@ impl Database {
             let group_commit = self.group_commit.lock();
             (group_commit.on_disk, group_commit.recovered.len())
         };
-        let body = encode_changes(&changes, self.options.record_bytes)?;
+        let mut body = encode_changes(&changes, self.options.record_bytes)?;
+        if let Some(time) = self.files.spool.record_time() {
+            append_time(&mut body, time);
+        }
         headroom::admit(&head.catalog, &changes, body.len())?;
         self.files.upgrade_for(&changes, self.options.fsync)?;
         // From here on the log may name these files: a record whose write failed may still be found after a crash.
@@ -151,7 +155,7 @@ impl Database {
             (group_commit.committed, group_commit.on_disk) = (before.sequence, before.sequence);
             group_commit.recover(CommitFailure::NotSynced("an earlier sync failed".into()));
         }
-        remove_logs(&self.files, |number| number < head.log_number)
+        remove_logs(&self.files, before.position(), head.log_number, u64::MAX)
     }
 
     fn next_log(&self, head: &Head) -> Result<(u64, Arc<LogWriter>)> {
@@ -176,7 +180,7 @@ impl Database {
             (Arc::clone(&head.catalog), head.log_number, self.manifest_lock.lock())
         };
         catalog.store(number, self.options.fsync)?;
-        remove_logs(&self.files, |older| older < number)
+        remove_logs(&self.files, catalog.position(), number, u64::MAX)
     }
 
     /// Drops forwarding addresses that no open transaction or retained snapshot needs.
@@ -223,7 +227,7 @@ impl Database {
     pub(super) fn ship<'a>(&self, head: &Head, body: Vec<u8>, segments: impl Iterator<Item = &'a Arc<Segment>>) {
         let (lsn, term, checksum) = (head.catalog.sequence, head.catalog.term, head.catalog.checksum);
         let mut tail = self.log_tail.lock();
-        tail.position = position(&head.catalog);
+        tail.position = head.catalog.position();
         // A master that begins a new term is between roles, and its tail must not have a gap.
         if matches!(head.role, Role::Master(_)) || !tail.records.is_empty() {
             tail.push(LogRecord { lsn, term, body: body.into(), checksum, segments: segments.cloned().collect() });

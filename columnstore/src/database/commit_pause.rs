@@ -8,7 +8,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::head::Role;
+use super::backup::newest_state;
 use super::{BackupSource, Database};
 use crate::{Error, Result};
 
@@ -39,20 +39,13 @@ impl CommitPause {
     /// [`Error::Conflict`] if the deadline has passed; [`Error::NotMaster`]; [`Error::Io`] if the state cannot be synced.
     pub fn source(&self) -> Result<BackupSource> {
         let database = &self.database;
-        let (catalog, failures, waits) = {
-            let head = database.head.lock();
-            let waits = database.options.fsync || matches!(head.role, Role::Master(_));
-            (Arc::clone(&head.catalog), database.group_commit.lock().recovered.len(), waits)
-        };
+        let (catalog, commit) = newest_state(database);
         // Checked after the state was taken: commits after the deadline would be in it.
         if Instant::now() >= self.deadline {
             let what = format!("commits to {} were paused too long and have resumed", database.root().display());
             return Err(Error::Conflict(what));
         }
-        if waits {
-            database.wait_on_disk(catalog.sequence, failures)?;
-        }
-        Ok(BackupSource { catalog })
+        commit().map(|()| BackupSource { catalog })
     }
 }
 

@@ -9,7 +9,7 @@ use super::forward::Forward;
 use super::lazy_resolutions::lazily_resolved;
 use super::write_history::WriteHistory;
 use crate::catalog::Catalog;
-use crate::catalog::segment_changes::added_paths;
+use crate::catalog::segment_changes::{added_entries, added_paths};
 use crate::log::journal::Member;
 use crate::log::{Change, LogWriter};
 use crate::segment::NewFile;
@@ -61,6 +61,9 @@ impl Head {
     /// Moves to the state after a commit. Records what it wrote, and whether it has to be on disk to be acknowledged.
     pub(super) fn advance(&mut self, next: Catalog, changes: &[Change]) {
         let before = std::mem::replace(&mut self.catalog, Arc::new(next));
+        if before.files.spool.is_on() {
+            before.files.spool.note_record(self.catalog.position(), added_entries(changes).map(|(_, file)| file.id));
+        }
         if !self.received.is_empty() {
             for (path, _) in added_paths(&before.files, changes) {
                 self.received.remove(&path);

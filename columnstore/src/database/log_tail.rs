@@ -1,24 +1,14 @@
-//! Positions in the log, and its latest records, which are kept in memory for the replicas.
+//! The latest records of the log, which are kept in memory for the replicas.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use crate::catalog::Catalog;
+pub use crate::position::Position;
 use crate::segment::Segment;
 
 /// Bytes of the latest records that are kept in memory.
 const TAIL: usize = 64 << 20;
-
-/// The end of a copy's log: its last record.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Position {
-    /// Its LSN; 0: the log is empty.
-    pub lsn: u64,
-    /// The term that it was written in.
-    pub term: u64,
-    /// Of its body.
-    pub checksum: u64,
-}
 
 /// A record as it is shipped.
 #[derive(Clone)]
@@ -47,6 +37,14 @@ impl LogRecord {
     }
 }
 
+/// The place in a log file that follows a record.
+#[derive(Clone, Copy)]
+pub(super) struct LogCursor {
+    pub after: Position,
+    pub file: u64,
+    pub offset: u64,
+}
+
 /// The end of the log, in memory for the replicas.
 pub(crate) struct LogTail {
     pub(super) position: Position,
@@ -59,12 +57,12 @@ pub(crate) struct LogTail {
 impl LogTail {
     /// Starts after the last record of a state.
     pub(super) fn after(catalog: &Catalog) -> LogTail {
-        LogTail { position: position(catalog), promoted_at: None, records: VecDeque::new(), bytes: 0 }
+        LogTail { position: catalog.position(), promoted_at: None, records: VecDeque::new(), bytes: 0 }
     }
 
     /// Truncates to a state.
     pub(super) fn cut(&mut self, catalog: &Catalog) {
-        self.position = position(catalog);
+        self.position = catalog.position();
         while self.records.back().is_some_and(|record| record.lsn > catalog.sequence) {
             self.bytes -= self.records.pop_back().map_or(0, |record| record.body.len());
         }
@@ -85,8 +83,4 @@ impl LogTail {
             self.bytes -= self.records.pop_front().map_or(0, |record| record.body.len());
         }
     }
-}
-
-pub(super) fn position(catalog: &Catalog) -> Position {
-    Position { lsn: catalog.sequence, term: catalog.term, checksum: catalog.checksum }
 }

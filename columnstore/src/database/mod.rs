@@ -10,6 +10,7 @@
 //! The modules are layered: shared state, the `Database` struct, commits, replication, maintenance, DDL, backups, bulk loads and
 //! transactions. The layer check covers paths, not method calls: commits and replicas call upward to wake the maintenance thread.
 
+pub(crate) mod archived_log;
 mod background;
 pub(crate) mod backup;
 mod commit;
@@ -40,6 +41,7 @@ mod patch;
 pub(crate) mod pending_commit;
 mod prepared_deletes;
 mod repair;
+pub(crate) mod replay;
 mod replica;
 pub(crate) mod replication;
 mod rewrite;
@@ -77,6 +79,7 @@ use crate::disk::{Disk, LocalDisk};
 use crate::error::io_error;
 use crate::log::LogWriter;
 use crate::options::{Durability, Options};
+use crate::spool::Spool;
 use crate::table::Table;
 use commit_queue::GroupCommit;
 use ddl_barrier::DdlBarrier;
@@ -84,7 +87,7 @@ use fence::AtomicFence;
 use head::Head;
 use lazy_resolutions::LazyResolutions;
 use lock_table::LockTable;
-use log_tail::LogTail;
+use log_tail::{LogCursor, LogTail};
 use snapshots::{SnapshotHistory, View};
 use tasks::Maintenance;
 use view_builds::ViewBuilds;
@@ -114,6 +117,8 @@ pub struct Database {
     head: Mutex<Head>,
     group_commit: Mutex<GroupCommit>,
     log_tail: Mutex<LogTail>,
+    /// Where the archive last stopped reading the log.
+    archive_cursor: Mutex<Option<LogCursor>>,
     lazy_resolutions: Mutex<LazyResolutions>,
     /// Signalled when a sync of the log has ended.
     sync_ended: Condvar,
@@ -305,15 +310,18 @@ impl Database {
 fn open_files(files: Files, options: Options, lock: Box<dyn Any + Send + Sync>) -> Result<Arc<Database>> {
     let root = &files.root.clone();
     let indexer = options.indexes.then(Arc::default);
-    let files = Arc::new(Files { integrity: options.integrity.clone(), indexer, ..files });
+    let spool = Arc::new(Spool::new(Arc::clone(&files.disk), root, files.reserve.clone(), options.clock.clone(), options.fsync));
+    let files = Arc::new(Files { integrity: options.integrity.clone(), indexer, spool, ..files });
     directory::prepare(&files, options.fsync)?;
     let (mut catalog, first_log) = Catalog::load(&files)?;
     if options.fsync {
         sync_found(&files, first_log)?;
     }
     let cut = &mut |path: &Path, length| cut_file(&*files.disk, path, length, options.fsync);
+    let checkpoint = catalog.position();
     let last_log = recover(&mut catalog, first_log, cut)?;
-    directory::remove_logs(&files, |number| number < first_log || number > last_log)?;
+    files.spool.resume(catalog.position());
+    directory::remove_logs(&files, checkpoint, first_log, last_log)?;
     directory::remove_leftovers(&catalog)?;
     let log = LogWriter::create(&*files.disk, root, last_log + 1, options.fsync)?;
     let catalog = Arc::new(catalog);
@@ -323,6 +331,7 @@ fn open_files(files: Files, options: Options, lock: Box<dyn Any + Send + Sync>) 
         files,
         group_commit: Mutex::new(GroupCommit::at(catalog.sequence)),
         log_tail: Mutex::new(LogTail::after(&catalog)),
+        archive_cursor: Mutex::default(),
         lazy_resolutions: Mutex::default(),
         sync_ended: Condvar::new(),
         pause_ended: Condvar::new(),

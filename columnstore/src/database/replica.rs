@@ -11,6 +11,7 @@ use super::pending_commit::{Logged, PendingCommit};
 use crate::catalog::Catalog;
 use crate::catalog::segment_changes::{added_paths, removed_segments};
 use crate::error::corrupt;
+use crate::log::record_time::record_time;
 use crate::log::{Change, decode_changes};
 use crate::segment::{Segment, check_fingerprint};
 use crate::{Error, Result};
@@ -118,6 +119,7 @@ impl Database {
 
     fn apply_record(&self, head: &mut Head, record: &LogRecord, mut next: Catalog, changes: &[Change]) -> Result<()> {
         let on_disk = self.group_commit.lock().on_disk;
+        self.files.spool.clock.observe(record_time(&record.body).unwrap_or(0));
         next.checksum = head.append(&next, on_disk, changes, &record.body)?;
         head.advance(next, changes);
         self.ship(head, vec![], std::iter::empty());

@@ -11,7 +11,7 @@ use super::Database;
 use super::commit_queue::CommitFailure;
 use super::head::{Head, Replication, Role};
 use super::lazy_resolutions::LazyResolutions;
-use super::log_tail::{LogRecord, Position, position};
+use super::log_tail::{LogRecord, Position};
 use crate::catalog::Catalog;
 use crate::catalog::segment_changes::{added_paths, added_segments};
 use crate::error::{corrupt, io_error};
@@ -67,7 +67,7 @@ impl Database {
             return Err(Error::NotMaster(format!("its log is in term {}, not {term}", head.catalog.term)));
         }
         self.end_role(&mut head, "a new term began")?;
-        self.log_tail.lock().promoted_at = Some(position(&head.catalog));
+        self.log_tail.lock().promoted_at = Some(head.catalog.position());
         let next = |counter: &std::sync::atomic::AtomicU64, at_least: u64| {
             counter.fetch_max(at_least, std::sync::atomic::Ordering::Relaxed);
         };

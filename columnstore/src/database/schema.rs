@@ -60,22 +60,7 @@ impl Database {
     /// # Errors
     /// As [`Database::alter_table`].
     pub fn redefine_table(self: &Arc<Self>, def: &TableDef) -> Result<()> {
-        let redefine = |catalog: &Catalog| {
-            let named = catalog.table(&def.name);
-            let earlier = |name: &String| catalog.table(name).filter(|table| table.def.version() < def.version());
-            let table = catalog.tables.values().find(|table| def.continues(&table.def)).or(named);
-            let table = table.or_else(|| def.former_names().iter().rev().find_map(earlier));
-            let table = table.ok_or_else(|| Error::NoSuchTable(def.name.clone()))?;
-            // A coordinator of protocol 1.8 may have delivered this version without its lock.
-            let order = |def: &TableDef| (def.version(), def.is_locked());
-            if named.into_iter().chain([table]).any(|table| order(&table.def) >= order(def)) {
-                return Ok(vec![]);
-            }
-            let displaced = named.filter(|named| named.id != table.id).map(|named| displace(named));
-            let altered = Change::AlterTable { id: table.id, def: Arc::new(table.def.redefined(def)?) };
-            Ok(displaced.into_iter().chain([altered]).collect())
-        };
-        self.retry_ddl(&def.name, || self.commit_definitions(redefine))
+        self.retry_ddl(&def.name, || self.commit_definitions(|catalog| redefinition(catalog, def)))
     }
 
     /// Frees a name that the catalog has dropped or given to another table, if a table older than `version` has it.
@@ -99,6 +84,23 @@ impl Database {
         retire(&self.catalog(), &removed);
         Ok(())
     }
+}
+
+/// The changes of [`Database::redefine_table`].
+pub(super) fn redefinition(catalog: &Catalog, def: &TableDef) -> Result<Vec<Change>> {
+    let named = catalog.table(&def.name);
+    let earlier = |name: &String| catalog.table(name).filter(|table| table.def.version() < def.version());
+    let table = catalog.tables.values().find(|table| def.continues(&table.def)).or(named);
+    let table = table.or_else(|| def.former_names().iter().rev().find_map(earlier));
+    let table = table.ok_or_else(|| Error::NoSuchTable(def.name.clone()))?;
+    // A coordinator of protocol 1.8 may have delivered this version without its lock.
+    let order = |def: &TableDef| (def.version(), def.is_locked());
+    if named.into_iter().chain([table]).any(|table| order(&table.def) >= order(def)) {
+        return Ok(vec![]);
+    }
+    let displaced = named.filter(|named| named.id != table.id).map(|named| displace(named));
+    let altered = Change::AlterTable { id: table.id, def: Arc::new(table.def.redefined(def)?) };
+    Ok(displaced.into_iter().chain([altered]).collect())
 }
 
 fn expected<'c>(catalog: &'c Catalog, table: &TableVersion) -> Result<&'c Arc<Table>> {

@@ -14,7 +14,7 @@ use roaring::RoaringBitmap;
 
 use super::Database;
 use super::fence::Fence;
-use super::log_tail::{Position, position};
+use super::log_tail::Position;
 use crate::catalog::{Catalog, Files};
 use crate::definition::TableDef;
 use crate::disk::Disk;
@@ -117,7 +117,7 @@ impl Splitter {
     /// # Errors
     /// [`Error::InDoubt`] if it has not by the deadline, or if a transaction is in doubt; otherwise as [`Splitter::prepare`].
     pub fn build(&mut self, end: Position, deadline: Instant) -> Result<()> {
-        let state = self.state_when(deadline, |state| position(state) == end && state.prepared.is_empty())?;
+        let state = self.state_when(deadline, |state| state.position() == end && state.prepared.is_empty())?;
         self.link_all(&state, &|| false)?;
         let (fsync, version) = (self.parent.options.fsync, *state.files.version.lock());
         for (files, is_second) in self.children.iter().zip([false, true]) {

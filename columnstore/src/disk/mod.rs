@@ -13,7 +13,7 @@ pub(crate) mod reserve;
 pub(crate) mod waiting;
 
 use std::fs::{self, File};
-use std::io::{self, Read};
+use std::io::{self, Read, Seek};
 use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -77,6 +77,17 @@ pub trait Disk: Send + Sync {
     /// Those of the disk.
     fn reader(&self, path: &Path) -> io::Result<Box<dyn Read>> {
         Ok(Box::new(io::Cursor::new(self.read(path)?.to_vec())))
+    }
+
+    /// As [`Disk::reader`], from an offset on.
+    ///
+    /// # Errors
+    /// Those of the disk.
+    #[doc(hidden)]
+    fn reader_at(&self, path: &Path, offset: u64) -> io::Result<Box<dyn Read>> {
+        let mut file = self.reader(path)?;
+        io::copy(&mut file.by_ref().take(offset), &mut io::sink())?;
+        Ok(file)
     }
 
     /// All bytes of a segment's file. They may be read from the disk only on first access.
@@ -207,7 +218,13 @@ impl Disk for LocalDisk {
     }
 
     fn reader(&self, path: &Path) -> io::Result<Box<dyn Read>> {
-        Ok(Box::new(File::open(path)?))
+        self.reader_at(path, 0)
+    }
+
+    fn reader_at(&self, path: &Path, offset: u64) -> io::Result<Box<dyn Read>> {
+        let mut file = File::open(path)?;
+        file.seek(io::SeekFrom::Start(offset))?;
+        Ok(Box::new(file))
     }
 
     fn map(&self, path: &Path) -> io::Result<FileBytes> {

@@ -14,6 +14,21 @@ pub fn private_file() -> OpenOptions {
     options
 }
 
+/// Replaces a small private file atomically. With `fsync` it is durable afterwards.
+///
+/// # Errors
+/// Those of the file system.
+pub fn replace_file(path: &Path, bytes: &[u8], fsync: bool) -> io::Result<()> {
+    let temporary = path.with_extension("new");
+    let mut file = private_file().create(true).truncate(true).open(&temporary)?;
+    io::Write::write_all(&mut file, bytes)?;
+    if fsync {
+        file.sync_all()?;
+    }
+    std::fs::rename(&temporary, path)?;
+    path.parent().filter(|_| fsync).map_or(Ok(()), |folder| File::open(folder)?.sync_all())
+}
+
 /// Creates a private folder, unless it exists. Missing folders above it get the default permissions.
 ///
 /// # Errors

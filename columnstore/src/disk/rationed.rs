@@ -79,6 +79,10 @@ impl Disk for RationedDisk {
         LocalDisk.reader(path)
     }
 
+    fn reader_at(&self, path: &Path, offset: u64) -> io::Result<Box<dyn Read>> {
+        LocalDisk.reader_at(path, offset)
+    }
+
     fn map(&self, path: &Path) -> io::Result<FileBytes> {
         LocalDisk.map(path)
     }

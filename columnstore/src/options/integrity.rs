@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
@@ -37,6 +37,12 @@ pub trait RepairSource: Send + Sync {
     /// # Errors
     /// If none was accepted; retryable if a later attempt is likely to succeed.
     fn fetch(&self, path: &Path, file: FileFingerprint, accept: &mut dyn FnMut(&[u8]) -> bool) -> Result<(), Failure>;
+
+    /// Ends the message of an error about a file that it could not provide.
+    #[doc(hidden)]
+    fn advice(&self) -> &'static str {
+        NO_HEALTHY_COPY
+    }
 }
 
 /// Figures of an [`Integrity`].
@@ -58,7 +64,7 @@ pub struct Integrity(Arc<Shared>);
 
 #[derive(Default)]
 struct Shared {
-    source: Option<Arc<dyn RepairSource>>,
+    source: OnceLock<Arc<dyn RepairSource>>,
     state: Mutex<State>,
     repair_requested: Mutex<bool>,
     on_request: Condvar,
@@ -85,7 +91,13 @@ impl Integrity {
     /// For data directories that have other copies.
     #[must_use]
     pub fn with_source(source: Arc<dyn RepairSource>) -> Integrity {
-        Integrity(Arc::new(Shared { source: Some(source), ..Shared::default() }))
+        Integrity(Arc::new(Shared { source: source.into(), ..Shared::default() }))
+    }
+
+    /// Sets the source, unless there is one.
+    #[doc(hidden)]
+    pub fn set_source(&self, source: Arc<dyn RepairSource>) {
+        self.0.source.get_or_init(|| source);
     }
 
     /// The current figures.
@@ -114,7 +126,7 @@ impl Integrity {
     }
 
     pub(crate) fn source(&self) -> Option<&dyn RepairSource> {
-        self.0.source.as_deref()
+        self.0.source.get().map(Arc::as_ref)
     }
 
     pub(crate) fn note_damaged(&self, path: &Path, error: &Error) {

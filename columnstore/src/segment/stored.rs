@@ -23,7 +23,8 @@ use super::states::{StateFailures, StateFolder, States};
 use crate::cache::Group;
 use crate::disk::{Disk, FileBytes, FileStamp};
 use crate::error::{corrupt, io_error};
-use crate::options::integrity::{Integrity, NO_HEALTHY_COPY};
+use crate::options::integrity::Integrity;
+use crate::spool::Spool;
 use crate::{Error, Result};
 
 /// Lookups compare the stamp of a file at most once in this many nanoseconds, since the system call would dominate their cost.
@@ -41,6 +42,7 @@ pub(crate) struct SegmentDisk {
     /// `None`: index files are neither read nor written.
     pub(crate) indexer: Option<WakeIndexer>,
     pub(crate) states: Arc<StateFolder>,
+    pub(crate) spool: Arc<Spool>,
 }
 
 /// Where the bytes of a segment are.
@@ -111,6 +113,10 @@ impl VerifiedFile {
     fn of(path: &Path, opened: Opened) -> Result<VerifiedFile> {
         let file = VerifiedFile { path: path.to_path_buf(), file: opened.file.pin(path)?, opened };
         file.confirm().map(|()| file)
+    }
+
+    pub(crate) fn fingerprint(&self) -> FileFingerprint {
+        stated_fingerprint(self.bytes())
     }
 
     /// The format version that it requires.
@@ -404,11 +410,12 @@ impl StoredSegment {
                 return Ok(bytes);
             }
         }
+        let advice = source.advice();
         Err(match (state.failed_fetch.as_ref().filter(|(_, failure)| failure.kind.is_retryable()), error) {
             (Some((_, failure)), error) => Error::Unreadable(format!("{error}; it is not repaired yet: {failure}")),
-            (None, Error::Corrupt { path, what }) => Error::Corrupt { path, what: format!("{what}; {NO_HEALTHY_COPY}") },
+            (None, Error::Corrupt { path, what }) => Error::Corrupt { path, what: format!("{what}; {advice}") },
             (None, Error::Io { path, source }) => {
-                Error::Io { path, source: io::Error::new(source.kind(), format!("{source}; {NO_HEALTHY_COPY}")) }
+                Error::Io { path, source: io::Error::new(source.kind(), format!("{source}; {advice}")) }
             }
             (None, error) => error,
         })
@@ -477,8 +484,10 @@ impl Drop for StoredSegment {
             self.remove_indexes(|_| true);
             self.remove_states(|_| true);
             let Ok(_held) = self.hold_path() else { return };
-            // Files that cannot be removed are removed when the directory is next opened.
-            let _ = home.disk.remove(&self.path);
+            if !home.spool.keep_segment(&self.path) {
+                // Files that cannot be removed are removed when the directory is next opened.
+                let _ = home.disk.remove(&self.path);
+            }
         }
     }
 }
