@@ -1,11 +1,12 @@
 //! Whether backups can be restored: every file that they need is there, and is what it was.
 
 use std::collections::HashMap;
+use std::io::Write as _;
 
-use stoa_columnstore::{BackupContents, BackupSegment};
+use stoa_columnstore::internal::verify_backup_file;
+use stoa_columnstore::{BackupContents, FileFingerprint};
 
-use super::written::Listed;
-use super::{Place, Result};
+use super::{Error, Place, Result};
 
 /// A file of a place that is missing or damaged.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,15 +24,14 @@ impl Place<'_> {
     /// # Errors
     /// If the place cannot be read, or there is no room; [`Error::Cancelled`]. Damage is no error.
     pub fn check(&self, backup: &str, files: &[String], seen: &mut HashMap<String, Option<String>>) -> Result<Vec<Damage>> {
-        let scratch = tempfile::tempdir().map_err(|e| self.failed(format!("cannot create a temporary directory: {e}")))?;
-        let (there, mut damages) = (self.segments()?, Vec::new());
+        let mut damages = Vec::new();
         for file in files {
             let mut damaged = |what: String| damages.push(Damage { file: format!("backups/{backup}/{file}"), what });
             let Some(manifest) = self.read(backup, file)? else {
                 damaged("it is missing".into());
                 continue;
             };
-            let contents = match BackupContents::read(&manifest, scratch.path()) {
+            let contents = match BackupContents::read(&manifest, std::path::Path::new("")) {
                 Ok(contents) => contents,
                 Err(stoa_columnstore::Error::Corrupt { what, .. }) => {
                     damaged(what);
@@ -40,33 +40,34 @@ impl Place<'_> {
                 Err(other) => return Err(other.into()),
             };
             for segment in contents.segments {
-                let name = segment.name();
-                if !seen.contains_key(&name) {
-                    seen.insert(name.clone(), self.check_segment(segment, &there)?);
-                }
-                if let Some(Some(what)) = seen.get(&name) {
-                    damages.push(Damage { file: format!("segments/{name}"), what: what.clone() });
-                }
+                damages.extend(self.check_segment(&segment.name(), seen)?);
             }
         }
         Ok(damages)
     }
 
-    /// What is wrong with a segment, if anything is.
-    fn check_segment(&self, segment: BackupSegment, there: &HashMap<String, Listed>) -> Result<Option<String>> {
-        let (name, length) = (segment.name(), segment.length());
-        match there.get(&name) {
-            Some(found) if found.length == length => {}
-            Some(found) => return Ok(Some(format!("it has {} bytes instead of {length}", found.length))),
+    /// What is wrong with a segment, if anything is. It is read unless it was `seen`.
+    pub(crate) fn check_segment(&self, name: &str, seen: &mut HashMap<String, Option<String>>) -> Result<Option<Damage>> {
+        if !seen.contains_key(name) {
+            seen.insert(name.to_owned(), self.read_segment(name)?);
+        }
+        Ok(seen[name].clone().map(|what| Damage { file: format!("segments/{name}"), what }))
+    }
+
+    fn read_segment(&self, name: &str) -> Result<Option<String>> {
+        let Some(expected) = FileFingerprint::of_backup_name(name) else { return Ok(Some("its name is invalid".into())) };
+        match self.lengths(&[self.path(&["segments", name])])?.pop().flatten() {
+            Some(length) if length == expected.length => {}
+            Some(length) => return Ok(Some(format!("it has {length} bytes instead of {}", expected.length))),
             None => return Ok(Some("it is missing".into())),
         }
-        match self.fetching(|fetch| segment.check(fetch))? {
-            Ok(()) => Ok(None),
-            Err(stoa_columnstore::Error::Corrupt { what, .. }) => {
-                self.forget_written(&name)?;
-                Ok(Some(what))
-            }
-            Err(other) => Err(other.into()),
+        let mut file = tempfile::NamedTempFile::new().map_err(|e| self.failed(format!("cannot create a temporary file: {e}")))?;
+        let path = file.path().to_owned();
+        let mut write =
+            |bytes: &[u8]| file.write_all(bytes).map_err(|source| stoa_columnstore::Error::Io { path: path.clone(), source });
+        match self.fetch(name, expected.length, &mut write).and_then(|()| Ok(verify_backup_file(&path, expected)?)) {
+            Err(Error::Storage(stoa_columnstore::Error::Corrupt { what, .. })) => self.forget_written(name).map(|()| Some(what)),
+            checked => checked.map(|()| None),
         }
     }
 }

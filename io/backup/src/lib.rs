@@ -3,6 +3,8 @@
 //! ```text
 //! PLACE/segments/<name>                    segment files of all backups in this place
 //! PLACE/written/<file>                     how the store listed those segments when backups with such a file wrote them
+//! PLACE/encryption                         optional: all other objects are encrypted
+//! PLACE/archive/, PLACE/pins/              continuous archives, which share the segments
 //! PLACE/removing/<time>                    backups are being removed
 //! PLACE/backups/<time>-<lsn>/begun         the name of the database; by it the leaves of a cluster know the place for the same
 //! PLACE/backups/<time>-<lsn>/<ordinal>     of a cluster: the manifest of a partition; `reference`: that of the REFERENCE tables
@@ -16,9 +18,14 @@
 
 #![forbid(unsafe_code)]
 
+mod archive;
 mod check;
+mod cipher;
+mod connection;
 mod credentials;
 mod location;
+mod objects;
+mod progress;
 mod remote;
 mod remove;
 mod table;
@@ -27,14 +34,16 @@ mod written;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use futures_util::TryStreamExt;
 use object_store::path::Path;
-use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt};
-use stoa_columnstore::{BackupFile, BackupSource, Database, FetchFile};
+use object_store::{ObjectMeta, ObjectStore};
+use stoa_columnstore::{BackupContents, BackupSegment, BackupSource, Database, FetchFile, VerifiedFile};
 use stoa_error::{Failure, FailureKind};
+
+use archive::point::Point;
+use progress::RestoreProgress;
 
 pub use check::Damage;
 pub use remote::document::get_document;
@@ -44,6 +53,21 @@ pub use remove::Removed;
 /// Items for the other crates of Stoa. They may change in any release.
 #[doc(hidden)]
 pub mod internal {
+    pub use crate::archive::archiver::{ArchiveStatus, Archiver, Target};
+    pub use crate::archive::check::check_archives;
+    pub use crate::archive::clock::{Anchor, ClockSampler, ClockSteps};
+    pub use crate::archive::head::{Head, Layout, Stream, Window};
+    pub use crate::archive::pins::{Milestone, RestorePin, create_milestone, drop_milestone, milestones};
+    pub use crate::archive::point::{Moment, Point, find_point, shown_time};
+    pub use crate::archive::protocol::{Capture, Captured, CapturedReference, Followed, LeafRequest, Upload, reference_stream};
+    pub use crate::archive::repair::fetch_archived;
+    pub use crate::archive::schema::{Schema, SchemaHistory, SchemaItem, schema_at};
+    pub use crate::archive::timeline::{TimelineSummary, begin_timeline, drop_timeline, timelines};
+    pub use crate::archive::upload::{Assignment, LogCut, upload};
+    pub use crate::archive::writer::{Cut, Demand, Round, Source, Writer};
+    pub use crate::cipher::KEY_FILE_VARIABLE;
+    pub use crate::connection::Connection;
+    pub use crate::progress::RestoreProgress;
     pub use crate::remote::document::post_form;
     pub use crate::table::OpenManifest;
 }
@@ -52,6 +76,9 @@ pub mod internal {
 pub const MANIFEST: &str = "manifest";
 /// The file that makes a backup of a cluster whole.
 pub const CLUSTER: &str = "cluster";
+/// The manifest of the REFERENCE tables in a backup of a cluster.
+#[doc(hidden)]
+pub const REFERENCE_FILE: &str = "reference";
 /// The file that a backup begins with; by it the nodes of a cluster know that they see the same place.
 pub const BEGUN: &str = "begun";
 
@@ -139,13 +166,30 @@ impl Backup {
 
 /// A place for backups: `s3://bucket/prefix`, whose access the environment describes, or a folder.
 pub struct Place<'a> {
+    client: Client,
+    cancelled: &'a dyn Fn() -> bool,
+    progress: RestoreProgress,
+}
+
+/// The part of a [`Place`] that can outlive a statement.
+struct Client {
     name: String,
     store: Box<dyn ObjectStore>,
     prefix: Path,
     /// If it is one.
     folder: Option<PathBuf>,
     runtime: tokio::runtime::Runtime,
-    cancelled: &'a dyn Fn() -> bool,
+    /// Known after the first request.
+    cipher: OnceLock<Option<cipher::Cipher>>,
+}
+
+impl Client {
+    fn open(place: &str, create: bool) -> Result<Client> {
+        let failed = |why: String| Error::Place { place: place.to_owned(), why };
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|e| failed(e.to_string()))?;
+        let location::Opened { store, prefix, folder } = location::open(place, create).map_err(failed)?;
+        Ok(Client { name: place.to_owned(), store, prefix, folder, runtime, cipher: OnceLock::new() })
+    }
 }
 
 impl<'a> Place<'a> {
@@ -154,41 +198,40 @@ impl<'a> Place<'a> {
     /// # Errors
     /// If it is no place, or cannot be reached.
     pub fn open(place: &str, create: bool, cancelled: &'a dyn Fn() -> bool) -> Result<Place<'a>> {
-        let failed = |why: String| Error::Place { place: place.to_owned(), why };
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|e| failed(e.to_string()))?;
-        let location::Opened { store, prefix, folder } = location::open(place, create).map_err(failed)?;
-        Ok(Place { name: place.to_owned(), store, prefix, folder, runtime, cancelled })
+        Ok(Place::over(Client::open(place, create)?, cancelled))
+    }
+
+    fn over(client: Client, cancelled: &'a dyn Fn() -> bool) -> Place<'a> {
+        Place { client, cancelled, progress: RestoreProgress::default() }
+    }
+
+    /// Counts what is read from it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_progress(self, progress: &RestoreProgress) -> Place<'a> {
+        Place { progress: progress.clone(), ..self }
+    }
+
+    /// A name that means the same from any working directory, and with or without a final slash.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn absolute_name(&self) -> String {
+        let folder = self.client.folder.as_ref().and_then(|folder| std::path::absolute(folder).ok());
+        let folder = folder.and_then(|folder| PathBuf::from_iter(folder.components()).into_os_string().into_string().ok());
+        folder.unwrap_or_else(|| self.client.name.trim_end_matches('/').to_owned())
     }
 
     fn failed(&self, why: impl std::fmt::Display) -> Error {
-        Error::Place { place: self.name.clone(), why: why.to_string() }
+        Error::Place { place: self.client.name.clone(), why: why.to_string() }
     }
 
     fn path(&self, parts: &[&str]) -> Path {
-        parts.iter().fold(self.prefix.clone(), |path, part| path.join(*part))
+        parts.iter().fold(self.client.prefix.clone(), |path, part| path.join(*part))
     }
 
     /// What is below a folder.
     fn list(&self, folder: &str) -> Result<Vec<ObjectMeta>> {
-        self.run(self.store.list(Some(&self.path(&[folder]))).try_collect())
-    }
-
-    fn put(&self, path: &Path, bytes: &[u8]) -> Result<()> {
-        let mut left = bytes;
-        self.upload(path, bytes.len() as u64, &mut |length| {
-            let (part, rest) = left.split_at(left.len().min(length as usize));
-            left = rest;
-            Ok(part.to_vec())
-        })
-    }
-
-    /// The bytes of an object; `None` if there is none.
-    fn get(&self, path: &Path) -> Result<Option<Vec<u8>>> {
-        match self.wait(async { Ok(self.store.get(path).await?.bytes().await?.to_vec()) })? {
-            Ok(bytes) => Ok(Some(bytes)),
-            Err(object_store::Error::NotFound { .. }) => Ok(None),
-            Err(e) => Err(self.failed(e)),
-        }
+        self.list_below(&self.path(&[folder]))
     }
 
     /// The backups in it, whole or not, the newest first.
@@ -206,7 +249,19 @@ impl<'a> Place<'a> {
                 backup.changed = backup.changed.max(object.last_modified.timestamp_micros());
             }
         }
+        found.remove(archive::GUARD);
         Ok(found.into_values().rev().collect())
+    }
+
+    /// The backup of a name, which may be that of a point in an archive.
+    ///
+    /// # Errors
+    /// If it cannot be read.
+    #[doc(hidden)]
+    pub fn backup(&self, name: &str) -> Result<Option<Backup>> {
+        let Some(point) = Point::decode(name) else { return Ok(self.backups()?.into_iter().find(|backup| backup.name == name)) };
+        let file = if point.read_head(self)?.layout.is_some() { CLUSTER } else { MANIFEST };
+        Ok(Some(Backup { name: name.to_owned(), files: BTreeMap::from([(file.to_owned(), 0)]), changed: 0 }))
     }
 
     /// Writes a file of a backup.
@@ -217,12 +272,15 @@ impl<'a> Place<'a> {
         self.put(&self.path(&["backups", backup, file]), bytes)
     }
 
-    /// Reads a file of a backup; `None` if there is none.
+    /// Reads a file of a backup; `None` if there is none. The manifests of a point in an archive are computed from its log.
     ///
     /// # Errors
     /// If it cannot be read.
     pub fn read(&self, backup: &str, file: &str) -> Result<Option<Vec<u8>>> {
-        self.get(&self.path(&["backups", backup, file]))
+        match Point::decode(backup) {
+            Some(point) => archive::replay::manifest_at(self, &point, file),
+            None => self.get(&self.path(&["backups", backup, file])),
+        }
     }
 
     /// Begins a backup of a database: from now on nothing goes that it may need.
@@ -230,6 +288,7 @@ impl<'a> Place<'a> {
     /// # Errors
     /// If the place cannot be written to; [`Error::Cancelled`].
     pub fn begin(&self, backup: &str, database: &str) -> Result<()> {
+        self.prepare_for_writing()?;
         self.write(backup, BEGUN, database.as_bytes())?;
         self.wait_for_removals(&self.path(&["backups", backup, BEGUN]))
     }
@@ -269,7 +328,7 @@ impl<'a> Place<'a> {
                 self.write(backup, BEGUN, &self.still_begun(backup)?)?;
                 shown = Instant::now();
             }
-            self.copy_segment(&segment)?;
+            self.copy_segment(&segment.name, &segment.open()?)?;
             copied.files += 1;
             copied.bytes += segment.length;
         }
@@ -280,10 +339,9 @@ impl<'a> Place<'a> {
         Ok(copied)
     }
 
-    fn copy_segment(&self, segment: &BackupFile<'_>) -> Result<()> {
-        let file = segment.open()?;
+    fn copy_segment(&self, name: &str, file: &VerifiedFile) -> Result<()> {
         let mut left = file.bytes();
-        self.upload(&self.path(&["segments", &segment.name]), segment.length, &mut |length| {
+        self.upload(&self.path(&["segments", name]), left.len() as u64, &mut |length| {
             let part = left.split_off(..left.len().min(length as usize)).unwrap_or_default().to_vec();
             // The object appears with its last part, and may replace one that earlier backups need.
             if left.is_empty() {
@@ -300,6 +358,9 @@ impl<'a> Place<'a> {
     pub fn restore(&self, database: &Arc<Database>, (backup, file): (&str, &str)) -> Result<usize> {
         let missing = || self.failed(format!("backup {backup}: file '{file}' was not found by this node"));
         let manifest = self.read(backup, file)?.ok_or_else(missing)?;
+        if let Ok(contents) = BackupContents::read(&manifest, std::path::Path::new("")) {
+            self.progress.add_total(contents.segments.iter().map(BackupSegment::length).sum());
+        }
         self.with_segments((backup, file), |fetch| database.restore(&manifest, fetch))
     }
 

@@ -1,4 +1,4 @@
-//! Removing backups, and the segments that no other one needs.
+//! Removing backups, and the objects that no backup or archive needs.
 //!
 //! A backup that is being made relies on segments that are there, and no removal may take them. A removal first writes a file to
 //! `removing`, and then looks for backups that have begun; a backup first writes its file `begun`, and then looks for removals, and waits
@@ -9,19 +9,21 @@ use std::path::Path as Folder;
 use std::time::{Duration, Instant};
 
 use futures_util::{StreamExt, TryStreamExt};
-use object_store::ObjectStoreExt;
 use object_store::path::Path;
+use object_store::{ObjectMeta, ObjectStoreExt};
 use stoa_columnstore::BackupContents;
 
 use super::location::sync_folder;
-use super::{BEGUN, Backup, CLUSTER, MANIFEST, Place, Result, now};
+use super::objects::{SMALL_AT_ONCE, if_found};
+use super::{BEGUN, Backup, CLUSTER, MANIFEST, Place, Result, archive, now};
 
 /// The folder with a file for every removal that is under way.
 const REMOVING: &str = "removing";
 /// How long such a file counts after it was written.
 const LEASE: Duration = Duration::from_secs(600);
+const RENEWAL: Duration = Duration::from_secs(15);
 /// A backup that has not shown for this long that it is being made never will be whole.
-const GIVEN_UP: Duration = Duration::from_secs(24 * 3600);
+pub(crate) const GIVEN_UP: Duration = Duration::from_secs(24 * 3600);
 /// Objects that are removed before the lease is looked at.
 const AT_ONCE: usize = 500;
 
@@ -44,7 +46,7 @@ struct Removal {
     renewed: Instant,
 }
 
-fn micros(duration: Duration) -> i64 {
+pub(crate) fn micros(duration: Duration) -> i64 {
     duration.as_micros() as i64
 }
 
@@ -58,7 +60,7 @@ impl Backup {
 impl Place<'_> {
     /// When an object was written, by the clock of the place: microseconds.
     fn time(&self, path: &Path) -> Result<i64> {
-        Ok(self.run(self.store.head(path))?.last_modified.timestamp_micros())
+        Ok(self.run(self.client.store.head(path))?.last_modified.timestamp_micros())
     }
 
     /// Waits for removals that may not have seen this object.
@@ -78,10 +80,7 @@ impl Place<'_> {
             if removals.iter().all(|removal| removal.last_modified.timestamp_micros() < oldest) {
                 return Ok(());
             }
-            self.run(async {
-                tokio::time::sleep(Duration::from_millis(200)).await;
-                Ok(())
-            })?;
+            self.pause()?;
         }
     }
 
@@ -91,17 +90,38 @@ impl Place<'_> {
     /// # Errors
     /// If there is none of a name, or one of the others cannot be read: then all segments stay. [`super::Error::Cancelled`].
     pub fn remove(&self, names: &BTreeSet<String>, force: bool) -> Result<Removed> {
-        let path = self.path(&[REMOVING, &now().to_string()]);
+        let path = self.path(&[REMOVING, &format!("{}-{:08x}", now(), archive::random() as u32)]);
         self.put(&path, b"")?;
         let mut removal = Removal { path, renewed: Instant::now() };
         let removed = self.remove_within(&mut removal, names, force);
         // One that stays counts for as long as its lease.
-        let _ = self.run(self.store.delete(&removal.path));
+        let _ = self.run(self.client.store.delete(&removal.path));
         removed
     }
 
+    /// Waits for earlier removals that are still running, and returns the time. Otherwise one could delete a segment that was uploaded
+    /// again after the other had deleted it.
+    fn wait_for_turn(&self, removal: &mut Removal) -> Result<i64> {
+        loop {
+            let time = self.time(&removal.path)? + micros(removal.renewed.elapsed());
+            let is_running = |other: &ObjectMeta| time - other.last_modified.timestamp_micros() < micros(2 * RENEWAL);
+            if !self.list(REMOVING)?.iter().any(|other| other.location < removal.path && is_running(other)) {
+                return Ok(time);
+            }
+            self.pause()?;
+            self.renew(removal)?;
+        }
+    }
+
+    fn pause(&self) -> Result<()> {
+        self.run(async {
+            tokio::time::sleep(Duration::from_millis(200)).await;
+            Ok(())
+        })
+    }
+
     fn remove_within(&self, removal: &mut Removal, names: &BTreeSet<String>, force: bool) -> Result<Removed> {
-        let (time, all) = (self.time(&removal.path)?, self.backups()?);
+        let (time, all) = (self.wait_for_turn(removal)?, self.backups()?);
         if let Some(unknown) = names.iter().find(|name| !all.iter().any(|backup| backup.name == **name)) {
             return Err(self.failed(format!("backup {unknown} does not exist")));
         }
@@ -117,13 +137,16 @@ impl Place<'_> {
         let mut removed = Removed { backups: gone.len() as u64, ..Removed::default() };
         removed.kept_for = rest.iter().find(|backup| !backup.is_whole()).map(|backup| backup.name.clone());
         if removed.kept_for.is_none() {
+            // Listed before the roots are read: an archive announces a segment before it uploads it.
             let mut segments: BTreeMap<String, u64> = self.segments()?.into_iter().map(|(name, s)| (name, s.length)).collect();
             for backup in &rest {
                 self.renew(removal)?;
                 self.strike_needed(backup, &mut segments)?;
             }
+            let mut garbage = archive::roots::garbage(self, time, &mut segments, &mut || self.renew(removal))?;
             (removed.files, removed.bytes) = (segments.len() as u64, segments.values().sum());
-            self.delete(removal, &segments.keys().map(|name| self.path(&["segments", name])).collect::<Vec<_>>())?;
+            garbage.extend(segments.keys().map(|name| self.path(&["segments", name])));
+            self.delete(removal, &garbage)?;
         }
         Ok(removed)
     }
@@ -131,7 +154,8 @@ impl Place<'_> {
     /// Strikes the segments that a backup needs from a list.
     fn strike_needed(&self, backup: &Backup, segments: &mut BTreeMap<String, u64>) -> Result<()> {
         for file in backup.files.keys().filter(|file| ![BEGUN, CLUSTER].contains(&file.as_str())) {
-            let manifest = self.read(&backup.name, file)?.unwrap_or_default();
+            // Another removal has dropped the backup.
+            let Some(manifest) = self.read(&backup.name, file)? else { continue };
             let contents = BackupContents::read(&manifest, Folder::new(""));
             let contents = contents.map_err(|error| self.in_place(error, (&backup.name, file)))?;
             for segment in contents.segments {
@@ -148,7 +172,7 @@ impl Place<'_> {
             backup.files.keys().partition(|file| [CLUSTER, MANIFEST].contains(&file.as_str()));
         for files in [first, others] {
             self.delete(removal, &files.into_iter().map(path).collect::<Vec<_>>())?;
-            if let Some(folder) = &self.folder {
+            if let Some(folder) = &self.client.folder {
                 let backups = folder.join("backups");
                 for folder in [backups.join(&backup.name), backups].iter().filter(|folder| folder.exists()) {
                     sync_folder(folder).map_err(|e| self.failed(e))?;
@@ -161,18 +185,15 @@ impl Place<'_> {
     fn delete(&self, removal: &mut Removal, paths: &[Path]) -> Result<()> {
         for some in paths.chunks(AT_ONCE) {
             self.renew(removal)?;
-            let some: Vec<_> = some.iter().cloned().map(Ok).collect();
-            let some = futures_util::stream::iter(some).boxed();
-            // Another removal may take the same.
-            let gone = |result: object_store::Result<Path>| async move {
-                match result {
-                    Ok(_) | Err(object_store::Error::NotFound { .. }) => Ok(()),
-                    Err(e) => Err(e),
-                }
-            };
-            self.run(self.store.delete_stream(some).then(gone).try_collect::<()>())?;
+            self.delete_all(some)?;
         }
         Ok(())
+    }
+
+    /// Deletes objects, unless another removal has.
+    pub(crate) fn delete_all(&self, paths: &[Path]) -> Result<()> {
+        let all = futures_util::stream::iter(paths).map(async |path| if_found(self.client.store.delete(path).await).map(drop));
+        self.run(all.buffer_unordered(SMALL_AT_ONCE).try_collect())
     }
 
     /// Goes on with a removal: backups wait for it as long as its file is young.
@@ -180,7 +201,7 @@ impl Place<'_> {
         if removal.renewed.elapsed() > LEASE / 2 {
             return Err(self.failed("the removal timed out and new backups may have started: run it again"));
         }
-        if removal.renewed.elapsed() > LEASE / 20 {
+        if removal.renewed.elapsed() > RENEWAL {
             let renewed = Instant::now();
             self.put(&removal.path, b"")?;
             removal.renewed = renewed;

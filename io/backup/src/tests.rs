@@ -5,6 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use stoa_testing::let_time_pass;
 
+use object_store::ObjectStoreExt as _;
+
 use super::*;
 
 const GO_ON: &dyn Fn() -> bool = &|| false;
@@ -102,7 +104,7 @@ fn backups_and_removals_wait_for_each_other() {
         });
         let_time_pass("the backup must keep waiting", Duration::from_millis(300));
         assert!(!begun.load(Ordering::Relaxed));
-        place.run(place.store.delete(&removal)).unwrap();
+        place.run(place.client.store.delete(&removal)).unwrap();
     });
     // While a backup is being made no segment goes, and neither does it.
     let segment = place.path(&["segments", "1-2-3.segment"]);

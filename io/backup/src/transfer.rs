@@ -8,6 +8,8 @@ use futures_util::StreamExt;
 use object_store::path::Path;
 use object_store::{ObjectStoreExt, WriteMultipart};
 
+use crate::cipher::BLOCK;
+use crate::objects::{ALTERED, plain_range};
 use crate::{Error, Place, Result};
 
 /// Bytes of a part. S3 takes no smaller ones than 5 MiB.
@@ -24,7 +26,7 @@ const GIVE_UP: Duration = Duration::from_secs(10);
 impl Place<'_> {
     /// Waits for a request as long as it is wanted.
     pub(crate) fn wait<T>(&self, work: impl Future<Output = object_store::Result<T>>) -> Result<object_store::Result<T>> {
-        self.runtime.block_on(self.wanted(work))
+        self.client.runtime.block_on(self.wanted(work))
     }
 
     /// As [`Place::wait`]; its failure is one of the place.
@@ -45,12 +47,19 @@ impl Place<'_> {
 
     /// Writes an object of so many bytes; `next` gives as many of them as it is asked for, in their order. It is there once it is whole.
     pub(crate) fn upload(&self, path: &Path, length: u64, next: &mut dyn FnMut(u64) -> Result<Vec<u8>>) -> Result<()> {
+        let (key, mut offset) = (self.key_of(path)?, 0);
+        let next = &mut |wanted: u64| {
+            let (plain, start) = (next(wanted)?, offset);
+            offset += wanted;
+            let Some(key) = &key else { return Ok(plain) };
+            key.seal(start, &plain).map_err(|why| self.failed(why))
+        };
         if length <= PART {
-            return self.run(self.store.put(path, next(length)?.into())).map(drop);
+            return self.run(self.client.store.put(path, next(length)?.into())).map(drop);
         }
-        self.runtime.block_on(async {
-            let part = PART.max(length.div_ceil(MOST_PARTS));
-            let begun = self.wanted(self.store.put_multipart(path)).await?.map_err(|e| self.failed(e))?;
+        self.client.runtime.block_on(async {
+            let part = PART.max(length.div_ceil(MOST_PARTS)).next_multiple_of(BLOCK);
+            let begun = self.wanted(self.client.store.put_multipart(path)).await?.map_err(|e| self.failed(e))?;
             let mut upload = WriteMultipart::new_with_chunk_size(begun, part as usize);
             let sent = self.send(&mut upload, length, part, next).await;
             match sent {
@@ -88,14 +97,24 @@ impl Place<'_> {
         take: &mut dyn FnMut(&[u8]) -> stoa_columnstore::Result<()>,
     ) -> Result<object_store::Result<()>> {
         let ranges = (0..length).step_by(PART as usize).map(|start| start..length.min(start + PART));
-        let parts = futures_util::stream::iter(ranges).map(|range| self.store.get_range(path, range));
+        let key = self.key_of(path)?;
+        let parts = futures_util::stream::iter(ranges).map(async |range| {
+            self.client.store.get_range(path, Place::stored_range(key.as_ref(), &range)).await.map(|bytes| (range, bytes))
+        });
+        let altered =
+            || stoa_columnstore::Error::Corrupt { path: path.filename().unwrap_or_default().into(), what: ALTERED.into() };
         let mut parts = pin!(parts.buffered(AT_ONCE));
-        self.runtime.block_on(async {
+        self.client.runtime.block_on(async {
             while let Some(part) = self.wanted(parts.next()).await? {
-                match part {
-                    Ok(bytes) => take(&bytes)?,
+                let (range, bytes) = match part {
+                    Ok(part) => part,
                     Err(e) => return Ok(Err(e)),
+                };
+                match key {
+                    None => take(&bytes)?,
+                    Some(_) => take(&plain_range(key.as_ref(), &range, &bytes).ok_or_else(altered)?)?,
                 }
+                self.progress.add_done(range.end - range.start);
             }
             Ok(Ok(()))
         })

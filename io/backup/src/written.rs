@@ -26,7 +26,7 @@ impl Place<'_> {
         let listed = |found: ObjectMeta| {
             let time = || found.last_modified.timestamp_micros().to_string();
             // A folder's tag has the number of the file in it, which is not the same on every node.
-            let mark = found.e_tag.clone().filter(|_| self.folder.is_none()).unwrap_or_else(time);
+            let mark = found.e_tag.clone().filter(|_| self.client.folder.is_none()).unwrap_or_else(time);
             Some((found.location.filename()?.to_owned(), Listed { length: found.size, mark }))
         };
         Ok(self.list("segments")?.into_iter().filter_map(listed).collect())
