@@ -3,6 +3,8 @@
 #[cfg(feature = "cluster")]
 mod admin;
 #[cfg(feature = "cluster")]
+mod archive;
+#[cfg(feature = "cluster")]
 mod backups;
 #[cfg(feature = "cluster")]
 mod certificates;

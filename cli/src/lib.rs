@@ -5,6 +5,8 @@
 
 #![cfg_attr(not(test), deny(clippy::print_stdout, clippy::print_stderr))]
 
+#[cfg(feature = "cluster")]
+mod archive_metrics;
 pub mod args;
 pub mod commands;
 pub mod config;

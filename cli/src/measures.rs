@@ -33,7 +33,7 @@ pub(crate) const HISTOGRAMS: [(&str, &str); 3] = [
     ("stoa_fragment_seconds", "Query fragment duration on this leaf."),
 ];
 
-pub(crate) const GAUGES: [(&str, &str); 40] = [
+pub(crate) const GAUGES: [(&str, &str); 46] = [
     ("stoa_channels", "Channels that other nodes have open to this leaf. Each has a thread."),
     ("stoa_build_info", "Always 1; the label holds the Stoa version."),
     ("stoa_queries_running", "Queries running on this node."),
@@ -72,6 +72,12 @@ pub(crate) const GAUGES: [(&str, &str); 40] = [
     ("stoa_pipeline_running", "1 if a pipeline is running."),
     ("stoa_pipeline_failed", "1 if a pipeline has stopped because of an error."),
     ("stoa_pipeline_lag", "Kafka offsets or files that a pipeline has yet to load."),
+    ("stoa_archive_lag_seconds", "Age of the oldest commit that an archive may lack."),
+    ("stoa_archive_failing", "1 if the last upload or garbage collection of an archive failed."),
+    ("stoa_archive_gaps", "Periods between the start and the end of an archive that cannot be restored."),
+    ("stoa_archive_start_timestamp_seconds", "Earliest restorable time of an archive, in seconds since the Unix epoch."),
+    ("stoa_archive_end_timestamp_seconds", "Latest restorable time of an archive, in seconds since the Unix epoch."),
+    ("stoa_archive_spool_bytes", "Size of the replaced log files and segments that this node keeps for archives."),
     ("stoa_leaf_bytes", "Size of the table data on this leaf."),
     ("process_start_time_seconds", "Process start time, in seconds since the Unix epoch."),
 ];

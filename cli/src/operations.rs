@@ -17,7 +17,7 @@ use tracing_subscriber::{Layer, Registry, reload};
 use crate::args::{LogFormat, LogLevel, NodeArgs};
 use crate::machine::Machine;
 use crate::samples::{self, Measured};
-use crate::{Error, Result, measures, pipeline_metrics, statement_metrics};
+use crate::{Error, Result, archive_metrics, measures, pipeline_metrics, statement_metrics};
 
 /// How long a connection has for bytes that were handed to it.
 const LAST_BYTES: Duration = Duration::from_millis(100);
@@ -78,6 +78,12 @@ pub trait Watched: Send + Sync {
 
     /// Sets its gauges to how things stand.
     fn record(&self);
+
+    /// The archives that it writes.
+    #[doc(hidden)]
+    fn archives(&self) -> archive_metrics::Statuses {
+        vec![]
+    }
 }
 
 /// Records metrics from now on. What was counted before is lost.
@@ -136,7 +142,8 @@ impl Pages {
             Ok(troubles) => {
                 let history = self.history.as_ref().and_then(|history| history.warning());
                 let all = self.machine.troubles().into_iter().chain(troubles).chain(history).chain(pipeline_metrics::warnings());
-                Page { status: 200, text: all.fold("ok\n".to_owned(), |text, trouble| format!("{text}warning: {trouble}\n")) }
+                let text = all.fold("ok\n".to_owned(), |text, trouble| format!("{text}warning: {trouble}\n"));
+                Page { status: 200, text: text + &archive_metrics::health(&self.node.archives()) }
             }
             Err(why) => Page { status: 503, text: format!("{why}\n") },
         }
@@ -154,7 +161,15 @@ impl Measured for Pages {
         self.node.record();
         let statements = self.history.as_ref().map(|history| statement_metrics::render(&history.metrics()));
         self.handle.run_upkeep();
-        self.handle.render() + &statements.unwrap_or_default() + &pipeline_metrics::render()
+        metrics::gauge!("stoa_archive_spool_bytes").set(stoa_columnstore::internal::spooled_bytes() as f64);
+        // With a new recorder each time, a series ends when its pipeline or archive does, or the leader changes.
+        let passing = PrometheusBuilder::new().build_recorder();
+        metrics::with_local_recorder(&passing, || {
+            measures::describe();
+            pipeline_metrics::record_all();
+            archive_metrics::record(&self.node.archives());
+        });
+        self.handle.render() + &statements.unwrap_or_default() + &passing.handle().render()
     }
 }
 

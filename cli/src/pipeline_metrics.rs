@@ -1,17 +1,11 @@
 //! The metrics of the pipelines that this process schedules.
 
 use metrics::{counter, gauge};
-use metrics_exporter_prometheus::PrometheusBuilder;
 use stoa_engine::PipelineStatus;
 
-/// Renders them for Prometheus. Each call uses a new recorder, so a series ends when its pipeline is dropped or the leader changes.
-pub(crate) fn render() -> String {
-    let recorder = PrometheusBuilder::new().build_recorder();
-    metrics::with_local_recorder(&recorder, || {
-        crate::measures::describe();
-        stoa_engine::pipeline_statuses(false).into_iter().for_each(record);
-    });
-    recorder.handle().render()
+/// Sets them.
+pub(crate) fn record_all() {
+    stoa_engine::pipeline_statuses(false).into_iter().for_each(record);
 }
 
 /// A line for each pipeline that an error has stopped.

@@ -4,17 +4,20 @@ use std::sync::Arc;
 
 use clap::ValueEnum;
 use stoa_catalog::internal::Supplement;
+use stoa_columnstore::internal::{DEFAULT_SPOOL_LIMIT, set_spool_limit};
 use stoa_engine::internal::{AllowLists, GlobalSettings, HistoryOptions, HistoryStore, report_settings};
 use stoa_leaf::internal::SettingsFollower;
 use stoa_rpc::internal::ClientLimit;
 
 use crate::args::LogLevel;
+use crate::args::further::FurtherArgs;
 use crate::args::origin::Origin;
 use crate::operations::set_log_level;
 
 /// Adds the options that every kind of node has.
-pub(crate) fn configure(settings: &GlobalSettings, origin: &Origin, level: LogLevel, lists: AllowLists) {
-    settings.set_sources(origin.sources.iter().copied());
+pub(crate) fn configure(settings: &GlobalSettings, further: &FurtherArgs, level: LogLevel, lists: AllowLists) {
+    settings.set_sources(further.origin.sources.iter().copied());
+    settings.register_parsed("archive_spool_limit", further.spool_limit.unwrap_or(DEFAULT_SPOOL_LIMIT), set_spool_limit);
     settings.set_allow_lists(lists);
     let level = level.to_possible_value().map(|level| level.get_name().to_owned()).unwrap_or_default();
     settings.register("log_level", level, |level| set_log_level(LogLevel::from_str(level, true)?));
@@ -35,7 +38,7 @@ pub(crate) fn limit_clients(settings: &GlobalSettings, configured: usize, ports:
 pub(crate) fn configure_history(settings: &GlobalSettings, history: &Arc<HistoryStore>, configured: HistoryOptions) {
     let store = history.clone();
     settings.register_parsed("history_size", configured.size, move |size| {
-        store.set_options(HistoryOptions { size, ..store.options() })
+        store.set_options(HistoryOptions { size, ..store.options() });
     });
     let store = history.clone();
     settings.register_seconds("history_retention", configured.retention, move |retention| {

@@ -6,7 +6,6 @@
 mod claims;
 
 use std::fs::{self, File};
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -14,9 +13,9 @@ use std::time::{Duration, Instant};
 
 use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
-use stoa_catalog::internal::{Metadata, Proposal};
+use stoa_catalog::internal::{Metadata, Proposal, UNTIMED};
 use stoa_catalog::{Catalog, Command, NodeId};
-use stoa_columnstore::internal::{create_private_folder, private_file};
+use stoa_columnstore::internal::{create_private_folder, replace_file};
 use stoa_columnstore::lock_file;
 use stoa_consensus::{Consensus, ConsensusError, Options, Transport};
 use stoa_engine::{Error, Result};
@@ -51,8 +50,12 @@ pub struct Membership {
     /// It has a catalog log on disk that it has not read yet. It already listens meanwhile.
     is_starting: AtomicBool,
     pub(crate) accounts: crate::accounts::AccountCache,
+    pub(crate) timer: OnceLock<Timer>,
     _lock: File,
 }
+
+/// Chooses the time of a change of an archived database.
+type Timer = Box<dyn Fn(&Catalog) -> (u64, i64) + Send + Sync>;
 
 /// What a coordinator remembers of itself.
 #[derive(Serialize, Deserialize)]
@@ -82,8 +85,20 @@ impl Membership {
         let directory = Arc::new(CatalogDirectory::default());
         peers.set_directory(directory.clone());
         let (claims, is_starting) = (claims::Claims::default(), AtomicBool::new(folder.join(NODE_FILE).exists()));
-        let accounts = crate::accounts::AccountCache::default();
-        Ok(Membership { folder, directory, address, peers, options, consensus, claims, is_starting, accounts, _lock: lock })
+        let (accounts, timer) = Default::default();
+        Ok(Membership {
+            folder,
+            directory,
+            address,
+            peers,
+            options,
+            consensus,
+            claims,
+            is_starting,
+            accounts,
+            timer,
+            _lock: lock,
+        })
     }
 
     /// Takes up the part that the coordinator has, if it has one; others reach it at `address` from now on.
@@ -270,14 +285,7 @@ impl Membership {
 
     fn store(&self, node: &Node) -> Result<()> {
         let path = self.folder.join(NODE_FILE);
-        let write = || -> std::io::Result<()> {
-            let new = path.with_extension("new");
-            let mut file = private_file().create(true).truncate(true).open(&new)?;
-            file.write_all(&serde_json::to_vec(node)?)?;
-            file.sync_all()?;
-            fs::rename(&new, &path)?;
-            File::open(&self.folder)?.sync_all()
-        };
+        let write = || replace_file(&path, &serde_json::to_vec(node)?, true);
         write().map_err(|e| failed(&path, &e))
     }
 
@@ -354,7 +362,16 @@ impl Membership {
     /// As [`Membership::change`], also for changes of the supplement.
     pub(crate) fn submit(&self, proposal: Proposal) -> Result<Arc<Catalog>> {
         self.catalog().require(proposal.level(), "this operation").map_err(|error| Error::Invalid(error.to_string()))?;
-        self.consensus()?.submit(proposal).map_err(consensus_error)
+        let consensus = self.consensus()?;
+        if !consensus.metadata().needs_time(&proposal) {
+            match consensus.submit(proposal.clone()) {
+                // An archive has begun meanwhile.
+                Err(ConsensusError::Refused(why)) if why.contains(UNTIMED) => {}
+                submitted => return submitted.map_err(consensus_error),
+            }
+        }
+        let timer = self.timer.get().ok_or_else(|| Error::retryable("this coordinator is starting"))?;
+        consensus.submit(proposal.at(timer(&consensus.catalog()))).map_err(consensus_error)
     }
 }
 

@@ -30,7 +30,7 @@ use stoa_rpc::replication::{OrderSender, Orders, Report};
 
 use crate::admin::fencing::{Monitor, SAMPLE_PERIOD, watch_clocks};
 use crate::admin::stale_reference::EXCLUSION_DELAY;
-use crate::cluster::Shared;
+use crate::cluster::{Shared, archives};
 use crate::verification::DropChecks;
 use catalog_copies::{CatalogSender, UpdateCache};
 
@@ -193,6 +193,10 @@ impl Supervisor {
         shared.admin.monitor().configure(offset, timeouts, slow.unwrap_or(SLOW_LEAF_LATENCY));
         let (watched, clocks_ended) = (shared.clone(), ended.clone());
         thread("stoa-clocks", move || watch_clocks(&watched, &clocks_ended))?;
+        let (clock, pool) = (shared.clock.clone(), shared.leaves.clone());
+        shared.admin.membership.timer.get_or_init(|| Box::new(move |catalog| archives::change_time(&clock, &pool, catalog)));
+        let (archived, archives_ended) = (shared.clone(), ended.clone());
+        thread("stoa-archives", move || archives::run(&archived, &archives_ended))?;
         let watch = Watch { shared: shared.clone(), leaves: Arc::new(leaves), probes, timeouts, ended: ended.clone() };
         thread("stoa-supervisor", move || watch.run())?;
         let (shared, recovery_ended) = (shared.clone(), ended.clone());

@@ -25,6 +25,12 @@ pub use table_locks::{LockScope, LockStep, TableLock};
 #[doc(hidden)]
 pub mod internal {
     pub use crate::table_locks::BarrierRequest;
+
+    /// A string literal of Stoa's own dialect.
+    #[must_use]
+    pub fn quote_text(text: &str) -> String {
+        crate::text(text)
+    }
 }
 pub use users::{Grant, Password, SESSION, UserCommand};
 

@@ -17,6 +17,8 @@ pub struct FurtherArgs {
     pub(crate) additional_secret: String,
     #[cfg(feature = "cluster")]
     pub(crate) monitoring: super::monitoring::MonitoringArgs,
+    #[cfg(feature = "cluster")]
+    pub(crate) spool_limit: Option<u64>,
     /// That of `stoa cluster start`.
     #[cfg(feature = "cluster")]
     pub(crate) compatibility: Option<Compatibility>,
@@ -30,6 +32,7 @@ impl FurtherArgs {
             sessions: sessions::further_defaults(matches),
             latency: LatencyArgs::read(matches),
             monitoring: super::monitoring::MonitoringArgs::read(matches),
+            spool_limit: super::archive::spool_limit(matches),
             origin: Origin::read(command, matches, arguments),
             additional_secret: matches
                 .try_get_one::<String>(nodes::ADDITIONAL_SECRET)

@@ -111,6 +111,7 @@ pub struct ScrubArgs {
 
 /// `stoa leaf`.
 #[derive(Debug, Args)]
+#[command(arg = super::archive::argument())]
 pub struct LeafArgs {
     /// Where it is.
     #[command(flatten)]

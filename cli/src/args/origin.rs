@@ -11,7 +11,8 @@ use super::further::FurtherArgs;
 use crate::{Error, Result, config};
 
 /// The IDs of the options that feed global settings, each with its setting.
-const OPTIONS: [(&str, &str); 19] = [
+const OPTIONS: [(&str, &str); 20] = [
+    ("archive-spool-limit", "archive_spool_limit"),
     ("compatibility", "compatibility"),
     ("connections", "max_connections"),
     ("files", "files"),

@@ -10,6 +10,7 @@ use super::{EngineArgs, LogFormat, LogLevel, ScrubArgs};
 /// `stoa serve`.
 #[derive(Debug, Args)]
 #[command(args = super::monitoring::server_arguments())]
+#[command(arg = super::archive::argument())]
 pub struct ServeArgs {
     /// Engine options; `--password` is the one that clients need.
     #[command(flatten)]

@@ -88,6 +88,10 @@ impl Watched for Watching {
     fn record(&self) {
         self.1.record();
     }
+
+    fn archives(&self) -> crate::archive_metrics::Statuses {
+        self.1.archives()
+    }
 }
 
 impl CoordinatorArgs {
@@ -177,7 +181,7 @@ pub(crate) fn leaf_with_defaults(args: &LeafArgs, further: &FurtherArgs) -> Resu
     let admission = leaf.admission().clone();
     args.node.limit_temporary(admission.memory());
     let global = Arc::new(GlobalSettings::default());
-    settings::configure(&global, &further.origin, args.node.log_level, allow_lists(&args.files, &args.sources));
+    settings::configure(&global, further, args.node.log_level, allow_lists(&args.files, &args.sources));
     global.register_admission(&admission, query_memory);
     leaf.follow_settings(Box::new(LeafSettings(global.clone())));
     let reloaded = Arc::downgrade(&leaf);
@@ -292,7 +296,7 @@ pub(crate) fn coordinator_with_defaults(args: &CoordinatorArgs, further: &Furthe
 fn configure_coordinator(args: &CoordinatorArgs, further: &FurtherArgs, shared: &Shared) -> Result<Arc<GlobalSettings>> {
     let global = current_settings(&shared.admin);
     global.configure(args.sessions.settings(&further.sessions));
-    settings::configure(global, &further.origin, args.node.log_level, allow_lists(&args.files, &args.sources));
+    settings::configure(global, further, args.node.log_level, allow_lists(&args.files, &args.sources));
     global.register_admission(&shared.admission, shared.query_memory);
     follow_settings(&shared.admin)?;
     Ok(global.clone())

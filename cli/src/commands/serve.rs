@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use stoa_engine::internal::Archives;
 use stoa_engine::internal::announced_version;
 use stoa_engine::{Embedded, Store as _};
 use stoa_exec::AdmissionLimits;
@@ -41,6 +42,11 @@ impl Watched for Served {
         scrubbing::record(&self.store.database().options().integrity);
         metrics::gauge!("stoa_ttl_paused_tables").set(self.store.ttl_warnings().len() as f64);
         stoa_engine::ttl_counters().into_iter().for_each(|(name, value)| metrics::counter!(name).absolute(value));
+    }
+
+    fn archives(&self) -> crate::archive_metrics::Statuses {
+        let archivers = self.store.archives().into_iter().flat_map(Archives::archivers);
+        archivers.map(|(database, archiver)| (database, archiver.status())).collect()
     }
 }
 
@@ -143,7 +149,7 @@ fn guard(backend: &Directory, args: &ServeArgs, store: &Embedded) -> bool {
 
 fn configured(store: Embedded, args: &ServeArgs, further: &FurtherArgs) -> Embedded {
     store.global_settings().configure(args.sessions.settings(&further.sessions));
-    settings::configure(store.global_settings(), &further.origin, args.log_level, allow_lists(&args.files, &args.sources));
+    settings::configure(store.global_settings(), further, args.log_level, allow_lists(&args.files, &args.sources));
     let queue_timeout = Duration::from_secs_f64(args.queue_timeout);
     let queries = AdmissionLimits { running: args.queries, waiting: args.queue, queue_timeout };
     let store = store.with_source_access(stoa_engine::SourceAccess::only(args.files.clone().into(), args.sources.allowed()));

@@ -10,6 +10,7 @@
 #![forbid(unsafe_code)]
 
 mod accounts;
+mod archives;
 mod command;
 mod coordinators;
 mod database_names;
@@ -55,6 +56,7 @@ pub mod internal {
     pub use crate::accounts::{
         AccountChange, AccountDetails, AccountExport, Accounts, Details, ObjectChange, Objects, Permit, Right, followed_column,
     };
+    pub use crate::archives::{Archive, ArchiveChange, DatabaseSettings, Replaced, UNTIMED};
     pub use crate::decisions::latency::{Latencies, SLOW_LEAF_LATENCY, Signal};
     pub use crate::supplement::{Metadata, Proposal, Supplement, SupplementChange, apply};
     pub use crate::tombstones::{Tombstones, has_successor};

@@ -13,6 +13,7 @@ use serde::de::{DeserializeSeed, EnumAccess, IntoDeserializer, VariantAccess, Vi
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::accounts::{AccountChange, AccountDetails, ObjectChange};
+use crate::archives::{self, ArchiveChange, Archives};
 use crate::users::key;
 use crate::{Applied, Catalog, CatalogDelta, Command, FeatureLevel};
 
@@ -24,6 +25,12 @@ pub struct Supplement {
     pub settings: BTreeMap<String, String>,
     /// The roles, and what [`crate::User`] has no field for.
     pub accounts: AccountDetails,
+    /// The continuous archives.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub archives: Archives,
+    /// The timeline that a database was last archived in or restored from, by SQL name in lower case.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub last_timelines: BTreeMap<String, String>,
 }
 
 /// A change of the [`Supplement`].
@@ -35,6 +42,10 @@ pub enum SupplementChange {
     Accounts(Vec<AccountChange>),
     /// Follows [`Command::Recover`] with the supplement of the recovered catalog.
     Recover(Box<Supplement>),
+    /// Changes the archives.
+    Archive(ArchiveChange),
+    /// Sets one of [`Supplement::last_timelines`].
+    LastTimeline(String, String),
 }
 
 impl Supplement {
@@ -50,7 +61,14 @@ impl Supplement {
                 }
             }
             SupplementChange::Accounts(changes) => catalog.change_accounts(&mut self.accounts, changes)?,
+            SupplementChange::Archive(change) => archives::change(&mut self.archives, catalog, change)?,
+            SupplementChange::LastTimeline(database, timeline) => {
+                self.last_timelines.retain(|name, _| catalog.resolve(name).is_ok());
+                self.last_timelines.insert(database.clone(), timeline.clone());
+            }
             SupplementChange::Recover(recovered) => {
+                self.last_timelines.extend(recovered.last_timelines.clone());
+                archives::recover(&mut self.archives, catalog, &recovered.archives);
                 self.settings.extend(recovered.settings.clone());
                 self.accounts.extend(recovered.accounts.clone());
                 // A user that only the new coordinator knows takes precedence over a role of its name.
@@ -112,6 +130,13 @@ struct Supplemented<'a, T> {
 }
 
 impl Metadata {
+    /// Whether a proposal needs [`Proposal::at`].
+    #[must_use]
+    pub fn needs_time(&self, proposal: &Proposal) -> bool {
+        let trial = || apply(&mut Catalog::clone(&self.catalog), &mut Supplement::clone(&self.supplement), proposal);
+        !self.supplement.archives.is_empty() && trial().is_err_and(|error| error.to_string().contains(archives::UNTIMED))
+    }
+
     /// Encodes a leaf's copy, or the delta that follows a copy of `old`.
     ///
     /// # Errors
@@ -159,6 +184,20 @@ impl Proposal {
         }
     }
 
+    /// The same at a logical time and an instant, which changes of archived databases need.
+    #[must_use]
+    pub fn at(self, time: archives::Instant) -> Proposal {
+        Proposal::Batch(vec![self, Proposal::Supplement(SupplementChange::Archive(ArchiveChange::Time(time)))])
+    }
+
+    fn time(&self) -> Option<archives::Instant> {
+        match self {
+            Proposal::Supplement(SupplementChange::Archive(ArchiveChange::Time(time))) => Some(*time),
+            Proposal::Batch(parts) => parts.last()?.time(),
+            _ => None,
+        }
+    }
+
     /// The commands in it.
     pub(crate) fn commands(&self) -> Vec<&Command> {
         match self {
@@ -176,6 +215,12 @@ impl Proposal {
 pub fn apply(catalog: &mut Catalog, supplement: &mut Supplement, proposal: &Proposal) -> Applied {
     let mut next = supplement.clone();
     match proposal {
+        _ if !next.archives.is_empty() => {
+            let mut after = catalog.clone();
+            apply_parts(&mut after, &mut next, proposal)?;
+            archives::follow(&mut next.archives, (catalog, &after), proposal.time())?;
+            *catalog = after;
+        }
         // The catalog applies a single command atomically, without a copy.
         Proposal::Command(command) if !matches!(command, Command::Batch(_)) => apply_command(catalog, &mut next, command)?,
         _ => catalog.atomically(|catalog| apply_parts(catalog, &mut next, proposal))?,

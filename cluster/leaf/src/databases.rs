@@ -1,5 +1,6 @@
 //! The databases of a leaf: a data directory for each copy of a partition, one for the REFERENCE tables.
 
+pub(crate) mod archiving;
 mod ddl;
 mod purged;
 pub(crate) mod snapshots;
@@ -25,6 +26,7 @@ use crate::orphans::{Orphans, is_damage};
 use crate::partition::{Home, Partition, bytes, folder, io, parse_folder};
 use crate::reference::ReferenceTracker;
 use crate::replication::{ReplicaSender, is_lost, report_lost, sent};
+use crate::spools::Spools;
 use crate::whole::WholeTables;
 
 const REFERENCE_FOLDER: &str = "reference";
@@ -53,6 +55,8 @@ pub(crate) struct Databases {
     /// The tables of the last queries.
     whole: Arc<WholeTables>,
     splits: split::Splits,
+    spools: Arc<Spools>,
+    archiving: archiving::Archiving,
 }
 
 /// The parts of a database that are here.
@@ -65,11 +69,11 @@ pub(crate) struct Parts {
 
 impl Databases {
     /// Opens every database in a folder.
-    pub fn open(root: &Path, options: &Options, view_builder: Arc<dyn ViewBuilder>) -> Result<Databases> {
+    pub fn open(root: &Path, options: &Options, view_builder: Arc<dyn ViewBuilder>, spools: Arc<Spools>) -> Result<Databases> {
         stoa_columnstore::internal::create_private_folder(root).map_err(|e| io(root, &e))?;
         // A partition is one partition, whatever the default of data directories is.
         let options = Options { default_partitions: 1, keep_snapshots: KEEP_STATES, ..options.clone() };
-        let databases = Databases {
+        let mut databases = Databases {
             root: root.to_path_buf(),
             reserve: Reserve::shared(root.parent().unwrap_or(root)),
             journal: Journal::open(Arc::new(LocalDisk), root.parent().unwrap_or(root))?,
@@ -82,9 +86,12 @@ impl Databases {
             orphans: Arc::new(Orphans::open(root.with_file_name("orphans"))),
             whole: Arc::default(),
             splits: split::Splits::default(),
+            spools,
+            archiving: archiving::Archiving::default(),
         };
         let _ = std::fs::remove_dir_all(root.with_file_name(DELETING));
         databases.reopen_all()?;
+        databases.archiving.started = databases.options.clock.as_ref().map_or(0, |clock| clock.tick());
         Ok(databases)
     }
 
@@ -171,6 +178,7 @@ impl Databases {
             orphans,
             view_builder: self.view_builder.clone(),
             journal: self.journal.clone(),
+            spools: self.spools.clone(),
         }
     }
 
@@ -232,6 +240,7 @@ impl Databases {
         copies.iter().map(|copy| copy.database()).chain(references).for_each(|database| database.prune_snapshots());
         self.open.read().values().for_each(|parts| parts.tracker.resume_maintenance());
         self.whole.prune();
+        self.archiving.release(self);
         let explain = |lost: CopyReport| match self.damaged.lock().get(&(lost.database.clone(), lost.ordinal)) {
             Some(copy) => copy.explain(lost),
             None => lost,

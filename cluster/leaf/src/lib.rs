@@ -3,6 +3,7 @@
 //! ```text
 //! DIR/LOCK
 //! DIR/identity, DIR/identity.bak         its cluster and node IDs
+//! DIR/archives.json                      the databases that are archived
 //! DIR/catalog                            the last catalog that the coordinators gave it to keep
 //! DIR/databases/<database>/<ordinal>/    a data directory for each copy of a partition; `<ordinal>-<n>` when it was replaced
 //! DIR/databases/<database>/reference/    one for the leaf's copy of the REFERENCE tables
@@ -57,6 +58,7 @@ mod resolution;
 mod routes;
 mod runner;
 mod settings;
+mod spools;
 mod state_file;
 mod steps;
 mod tables;
@@ -163,14 +165,15 @@ impl Leaf {
         let clock = Arc::new(ReadClock::new(setup.storage.clock.get_or_insert_with(|| Arc::new(Clock::steady())).clone()));
         clock.set_feature_level(identity.local().level);
         let sender = Arc::new(ReplicaSender { peers: copies, pace: Pace::new(setup.copy_rate), renewals: Renewals::default() });
-        let repair = repair::Peers::new(directory.join("databases"), sender.clone());
+        let spools = Arc::new(spools::Spools::open(directory, setup.storage.fsync));
+        let repair = repair::Peers::new(directory.join("databases"), sender.clone(), spools.clone());
         let integrity = Integrity::with_source(repair.clone());
         setup.storage.integrity = integrity.clone();
         setup.storage = setup.storage.with_memory_limit(setup.memory_limit);
         stoa_files::limit_footer_cache(setup.memory_limit);
         let storage = setup.storage.clone();
         let runner = Arc::new(Runner::new(directory, setup, peers)?);
-        let databases = Databases::open(&directory.join("databases"), &storage, Arc::new(runner.state_builder()))?;
+        let databases = Databases::open(&directory.join("databases"), &storage, Arc::new(runner.state_builder()), spools)?;
         let kept = CatalogBackup::open(directory, storage.fsync);
         // Later than that of any process that had the directory before.
         let incarnation = now().max(1);
@@ -385,6 +388,10 @@ impl LeafService for Leaf {
 
     fn settings(&self) -> Result<Vec<u8>> {
         Ok(self.follower.lock().as_ref().map(|follower| follower.report()).unwrap_or_default())
+    }
+
+    fn archive(&self, request: &[u8]) -> Result<Vec<u8>> {
+        databases::archiving::serve(&self.databases, request)
     }
 
     fn metrics(&self, names: &[String]) -> Result<Vec<u8>> {

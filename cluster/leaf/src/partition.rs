@@ -19,6 +19,7 @@ use stoa_rpc::{Failure, FailureKind, Result};
 
 use crate::orphans::Orphans;
 use crate::replication::{Election, Lineage, Promises, ReplicaSender, Shipping, report_behind, sent, uptime};
+use crate::spools::Spools;
 use incoming::Incoming;
 use promotion::Grants;
 pub(crate) use promotion::read_lineage;
@@ -39,6 +40,7 @@ pub(crate) struct Home {
     pub orphans: Arc<Orphans>,
     pub journal: Arc<Journal>,
     pub view_builder: Arc<dyn ViewBuilder>,
+    pub spools: Arc<Spools>,
 }
 
 impl Home {
@@ -48,6 +50,7 @@ impl Home {
         let _ = folder.parent().map(stoa_columnstore::internal::create_private_folder);
         let database = self.journal.attach(folder, || Database::open(folder, self.options.clone()))?;
         database.set_view_builder(self.view_builder.clone());
+        self.spools.apply(&self.database, &database);
         Ok(database)
     }
 }

@@ -142,6 +142,8 @@ impl ReferenceTracker {
             let why = "the REFERENCE tables may hold acknowledged writes that the other leaves lack";
             orphans.adopt_copy(&self.database, &source.database, REFERENCE, why)?;
         }
+        // Its log lacks the changes that it has missed, at their times.
+        stoa_columnstore::internal::ArchivedLog(self.database.clone()).discard();
         let mut history = self.history.lock();
         *history = History { last: source.last, gaps: source.gaps.clone(), interrupted: true };
         self.store(&history, self.database.lsn());

@@ -1,4 +1,4 @@
-//! Repair of damaged segment files from other leaves.
+//! Repair of damaged segment files from other leaves, or else from the archive.
 //!
 //! A file is requested by its fingerprint and verified on arrival, so any leaf is a safe source, whatever the role or age of its copy.
 //! A REFERENCE table whose file no other leaf has is copied as a whole, and only from a leaf that is known to be online.
@@ -11,12 +11,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use stoa_backup::internal::fetch_archived;
 use stoa_columnstore::{CheckedSegments, Database, FileFingerprint, Integrity, RepairSource, Scrubbed};
 use stoa_rpc::leaf::{LeafService, REFERENCE, SegmentFindings, SegmentRequest};
 use stoa_rpc::replication::{CopyReport, FedState, Orders, RoleOrder};
 use stoa_rpc::{Failure, FailureKind, Result};
 
 use crate::replication::ReplicaSender;
+use crate::spools::Spools;
 use crate::{Leaf, parse_folder};
 
 /// Bytes of a file in one reply.
@@ -29,6 +31,7 @@ pub(crate) struct Peers {
     /// The folder of the databases.
     root: PathBuf,
     sender: Arc<ReplicaSender>,
+    spools: Arc<Spools>,
     /// The current orders, and when they arrived.
     orders: Mutex<Option<(Arc<Orders>, Instant)>>,
     /// REFERENCE tables, by database and ID, of which no leaf had a healthy copy at the last attempt.
@@ -38,9 +41,9 @@ pub(crate) struct Peers {
 }
 
 impl Peers {
-    pub fn new(root: PathBuf, sender: Arc<ReplicaSender>) -> Arc<Peers> {
+    pub fn new(root: PathBuf, sender: Arc<ReplicaSender>, spools: Arc<Spools>) -> Arc<Peers> {
         let (orders, lost_tables, replacing) = Default::default();
-        Arc::new(Peers { root, sender, orders, lost_tables, replacing })
+        Arc::new(Peers { root, sender, spools, orders, lost_tables, replacing })
     }
 
     pub fn follow(&self, orders: &Arc<Orders>) {
@@ -104,6 +107,10 @@ impl RepairSource for Peers {
         let addresses = self.candidates(database, ordinal)?;
         let fetched =
             self.try_each(&addresses, |leaf| accept(&download(leaf, database, ordinal, file)?).then_some(()).ok_or_else(no_copy));
+        let fetched = fetched.or_else(|failure| match self.spools.location(database) {
+            Some(location) => fetch_archived(&location, path, file, accept).map_err(|_| failure),
+            None => Err(failure),
+        });
         // The scrubber replaces the table: that takes a commit, whose lock the caller may hold.
         if ordinal == REFERENCE && !addresses.is_empty() && !self.lost_tables.lock().contains(&(database.to_owned(), table)) {
             return fetched.map_err(|_| retryable("the table is being copied from another leaf"));

@@ -1,10 +1,9 @@
 //! Small files beside a copy's log: little-endian 64-bit words, followed by their complements as a check.
 
-use std::fs::{self, File};
-use std::io::{self, Write};
 use std::path::Path;
+use std::{fs, io};
 
-use stoa_columnstore::internal::private_file;
+use stoa_columnstore::internal::replace_file;
 
 /// The words of a file; `None` if it is missing or empty, as an unsynced file can be after a crash.
 pub(crate) fn read<const N: usize>(path: &Path) -> io::Result<Option<[u64; N]>> {
@@ -27,14 +26,7 @@ pub(crate) fn write(path: &Path, words: &[u64], fsync: bool) {
 
 /// As [`write`], for a caller that depends on the file.
 pub(crate) fn replace(path: &Path, words: &[u64], fsync: bool) -> io::Result<()> {
-    let temporary = path.with_extension("new");
-    let mut file = private_file().create(true).truncate(true).open(&temporary)?;
-    file.write_all(&encode(words))?;
-    if fsync {
-        file.sync_all()?;
-    }
-    fs::rename(&temporary, path)?;
-    path.parent().filter(|_| fsync).map_or(Ok(()), |folder| File::open(folder)?.sync_all())
+    replace_file(path, &encode(words), fsync)
 }
 
 fn encode(words: &[u64]) -> Vec<u8> {

@@ -2,9 +2,9 @@
 
 use stoa_admin::{AdminCommand, PoolCommand};
 use stoa_catalog::{Command, Job};
-use stoa_engine::internal::{AuthContext, KillScope, Sessions, run_account_statement};
+use stoa_engine::internal::{AuthContext, KillScope, Restoring, Sessions, run_account_statement};
 use stoa_engine::{Error, Origin, Outcome, Result, Store, drop_database, manage_backups};
-use stoa_exec::CancelToken;
+use stoa_exec::{CancelToken, Progress};
 use stoa_sql::internal::AccountStatement;
 
 use super::ClusterAdmin;
@@ -81,7 +81,7 @@ impl ClusterAdmin {
             AdminCommand::CancelRebalance { database } => self.cancel_move(one(database))?,
             AdminCommand::Recover { leaves } => self.recover(leaves)?,
             AdminCommand::Backup { .. } | AdminCommand::Restore { .. } | AdminCommand::Backups(_) => {
-                return run_backup_command(command, shared, own, None, cancel);
+                return run_backup_command(command, shared, own, None, &Progress::default(), cancel);
             }
             AdminCommand::User(command) => {
                 return run_account_statement(&store(), &AccountStatement::of_command(command), false, cancel);
@@ -117,10 +117,13 @@ pub(crate) fn run_backup_command(
     shared: &Shared,
     own: &str,
     accounts: Option<&dyn Store>,
+    progress: &Progress,
     cancel: &CancelToken,
 ) -> Result<Outcome> {
     let restore = |old: &str, new: &str, from: Origin<'_>| {
-        super::restore::restore(shared, (or(old, own), or(new, or(old, own))), from, accounts, cancel)
+        let cancelled = || cancel.check().is_err();
+        let restoring = Restoring::open(from, progress, &cancelled)?;
+        super::restore::restore(shared, (or(old, own), or(new, or(old, own))), (&restoring, from), accounts, cancel)
     };
     match command {
         AdminCommand::Backup { database, to, incremental } => {

@@ -73,6 +73,7 @@ pub struct ClusterAdmin {
     /// How often jobs were cancelled here.
     cancels: AtomicU64,
     splits: split::SplitJobs,
+    pub(crate) archivers: cluster::archives::Archivers,
     pub(crate) departures: Arc<departures::Departures>,
     /// A leaf may have missed a drop, so the reconciler should search soon.
     pub(crate) has_missed_drop: AtomicBool,
@@ -115,6 +116,7 @@ impl ClusterAdmin {
             has_missed_drop: AtomicBool::new(false),
             departures: Arc::default(),
             splits: split::SplitJobs::default(),
+            archivers: cluster::archives::Archivers::default(),
             changing: Mutex::default(),
             giving: Mutex::default(),
             making: Arc::default(),
@@ -313,6 +315,7 @@ impl ClusterAdmin {
 
     /// Deletes a live or dropped database, by its SQL name.
     pub(crate) fn purge_database(&self, name: &str) -> Result<()> {
+        self.archivers.close(self, &self.catalog().resolve_any(name).map_err(invalid)?.name);
         let _changing = self.changing.lock();
         let name = &self.catalog().resolve_any(name).map_err(invalid)?.name.clone();
         let leaves = view_of(&self.catalog(), name)?.leaves;

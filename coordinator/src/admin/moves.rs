@@ -175,6 +175,7 @@ impl ClusterAdmin {
                 }
             }
             crate::verification::check_removal(&self.leaves, &self.catalog(), (id, address), cancel)?;
+            self.archivers.flush_all(self);
         }
         let _changing = self.changing.lock();
         let before = self.catalog();
@@ -191,6 +192,9 @@ impl ClusterAdmin {
             return Ok(format!("leaf {address} was detached already"));
         }
         self.check_detach(address, force)?;
+        if !force {
+            self.archivers.flush_all(self);
+        }
         let until = Instant::now() + if force { Duration::ZERO } else { DETACH };
         self.wait_for_leaf(address, until, cancel, |report| report.oldest > AT_ONCE)?;
         self.take_out(address, force)?;
@@ -285,7 +289,7 @@ impl ClusterAdmin {
     }
 
     /// What leaves report, asked now.
-    pub(crate) fn ask_reports(&self, which: impl Fn(&Leaf) -> bool) -> BTreeMap<NodeId, Report> {
+    pub(super) fn ask_reports(&self, which: impl Fn(&Leaf) -> bool) -> BTreeMap<NodeId, Report> {
         let nothing = Arc::new(Orders::default());
         let answers = self.ask_leaves(which, |leaf| leaf.heartbeat(&nothing));
         answers.into_iter().filter_map(|(id, _, report)| Some((id, report.ok()?))).collect()

@@ -6,10 +6,10 @@
 
 use std::collections::BTreeMap;
 
-use stoa_backup::Place;
+use stoa_backup::internal::RestoreProgress;
 use stoa_catalog::{Catalog, Command, Database, Definition, FeatureLevel, LeafState};
 use stoa_columnstore::TableDef;
-use stoa_engine::internal::{BackupDatabase, is_empty_database, newer_backup_hint, restore_database, with_accounts};
+use stoa_engine::internal::{BackupDatabase, Restoring, is_empty_database, newer_backup_hint, restore_database, with_accounts};
 use stoa_engine::{DEFAULT_DROP_RETENTION, Definitions, Error, Origin, Result, Store, count};
 use stoa_exec::CancelToken;
 use stoa_plan::names::{DroppedName, LocalName};
@@ -36,27 +36,26 @@ fn hidden_name(name: &str) -> String {
 pub(crate) fn restore(
     shared: &Shared,
     (database, name): (&str, &str),
-    from: Origin<'_>,
+    (restoring, from): (&Restoring<'_>, Origin<'_>),
     accounts: Option<&dyn Store>,
     cancel: &CancelToken,
 ) -> Result<String> {
-    let (admin, cancelled) = (&*shared.admin, || cancel.check().is_err());
-    let place = Place::open(from.place, false, &cancelled)?;
-    let source = BackupDatabase::find(&place, from, database, true)?;
+    let (admin, place) = (&*shared.admin, &restoring.place);
+    let source = BackupDatabase::find(place, from, database, true)?;
     let (exists, target) = (admin.catalog().resolve(name).is_ok(), Cluster::named(name, CLUSTER, shared));
     if exists && (source.is_of_cluster() || !is_empty_database(&target)) {
         let way_out = format!("DROP DATABASE {name}, or RESTORE DATABASE {database} AS another name");
         return Err(Error::Known(Cause::DatabaseExists, format!("database '{name}' already exists: {way_out}")));
     }
-    let hints = if source.is_of_cluster() { newer_backup_hint(&place, from, &source.backup)? } else { source.remainder() };
+    let hints = if source.is_of_cluster() { newer_backup_hint(place, from, &source.backup)? } else { source.remainder() };
     // A new cluster is at level 0 until it gets its first database.
     admin.raise_feature_level();
     if !source.is_of_cluster() {
         admin.catalog().require(FeatureLevel::V1, "restoring the backup of a data directory").map_err(invalid)?;
     }
-    with_accounts(accounts, (&place, from, &source.backup), || {
+    with_accounts(accounts, (place, from, &source.backup), || {
         let (partitions, redundancy) = match (source.is_of_cluster(), exists) {
-            (true, _) => admin.restore_files(&source, name, from, cancel),
+            (true, _) => admin.restore_files(&source, name, (from, &restoring.progress), cancel),
             (false, true) => load(admin, &target, &source, name, cancel),
             (false, false) => load_new_database(shared, &source, name, cancel),
         }?;
@@ -125,7 +124,7 @@ impl ClusterAdmin {
         &self,
         source: &BackupDatabase<'_>,
         name: &str,
-        from: Origin<'_>,
+        (from, progress): (Origin<'_>, &RestoreProgress),
         cancel: &CancelToken,
     ) -> Result<(usize, u8)> {
         let (stored, _claims) = self.claim_new_database(name)?;
@@ -134,7 +133,9 @@ impl ClusterAdmin {
             ..planned(&self.catalog(), &stored, &source.definitions)?
         };
         let from = BackupPlace { place: from.place.to_owned(), name: source.backup.clone() };
-        let made = self.make_from(&planned, &from, cancel).and_then(|addresses| self.show_restored(&planned, &from, addresses));
+        let made = self
+            .make_from(&planned, (&from, progress), cancel)
+            .and_then(|addresses| self.show_restored(&planned, &from, addresses));
         let addresses = match made {
             Ok(addresses) => addresses,
             Err(error) => {
@@ -148,7 +149,7 @@ impl ClusterAdmin {
     }
 
     /// Makes the partitions of a database on the leaves that are to have them, and the REFERENCE tables on all; which leaves those are.
-    fn make_from(&self, planned: &Database, from: &BackupPlace, cancel: &CancelToken) -> Result<Vec<String>> {
+    fn make_from(&self, planned: &Database, from: (&BackupPlace, &RestoreProgress), cancel: &CancelToken) -> Result<Vec<String>> {
         let catalog = self.catalog();
         let placement = view(&catalog, planned).placement()?;
         let online = catalog.leaves.values().filter(|leaf| leaf.state == LeafState::Online);
@@ -163,16 +164,18 @@ impl ClusterAdmin {
         address: &str,
         planned: &Database,
         ordinals: &[u32],
-        from: &BackupPlace,
+        (from, progress): (&BackupPlace, &RestoreProgress),
         cancel: &CancelToken,
     ) -> std::result::Result<(), Failure> {
         let (leaf, name) = (self.leaves.leaf(address)?, planned.name.to_lowercase());
         leaf.change(Change::DropDatabase(name.clone()))?;
         leaf.change(Change::CreatePartitions { database: name.clone(), ordinals: ordinals.to_vec() })?;
         let reference = planned.tables.values().any(|definition| definition.table().reference).then_some(REFERENCE);
+        progress.add_total((ordinals.len() + usize::from(reference.is_some())) as u64);
         for ordinal in ordinals.iter().copied().chain(reference) {
             cancel.check().map_err(|e| Failure::new(FailureKind::Cancelled, e.to_string()))?;
             leaf.restore(&name, ordinal, from).map_err(|e| at(address, e))?;
+            progress.add_done(1);
         }
         Ok(())
     }
@@ -184,7 +187,7 @@ impl ClusterAdmin {
         let catalog = self.catalog();
         for leaf in catalog.leaves.values().filter(|leaf| leaf.state == LeafState::Online) {
             if !addresses.contains(&leaf.address) {
-                self.make_on(&leaf.address, planned, &[], from, &CancelToken::default())?;
+                self.make_on(&leaf.address, planned, &[], (from, &RestoreProgress::default()), &CancelToken::default())?;
                 addresses.push(leaf.address.clone());
             }
         }

@@ -227,12 +227,16 @@ fn resolve_one(shared: &Shared, address: &str, one: &InDoubt, doubts: &Doubts) {
     let Some(copies) = partition.map(|partition| &partition.copies) else { return };
     let master = copies.master.filter(|id| may_answer(shared, &catalog, *id)).and_then(|id| catalog.leaves.get(&id));
     let outcome = match master {
-        Some(master) => shared.leaves.leaf(&master.address).and_then(|leaf| leaf.outcome(database, *decider, *transaction)),
+        Some(master) => {
+            shared.leaves.leaf(&master.address).and_then(|leaf| shared.decision(&*leaf, (database, *decider), *transaction))
+        }
         None if copies.all().next().is_none() && may_give_up(&catalog, one, doubts) => Ok(None),
         None => return,
     };
     let resolved = outcome.and_then(|commit| {
-        shared.leaves.leaf(address)?.resolve(database, *ordinal, *transaction, commit)?;
+        let leaf = shared.leaves.leaf(address)?;
+        shared.exchange_clocks(&*leaf)?;
+        leaf.resolve(database, *ordinal, *transaction, commit)?;
         Ok(commit)
     });
     match resolved {

@@ -3,6 +3,7 @@
 //! A statement sees the database as the catalog had it when it asked: which leaf is the master of each partition, which leaves there
 //! are for REFERENCE tables. A query begins on the leaves that it needs and ends there when it is dropped here.
 
+pub(crate) mod archives;
 mod backup;
 mod chain;
 mod client_transactions;

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use stoa_engine::{Result, wait};
 use stoa_exec::CancelToken;
-use stoa_rpc::leaf::REFERENCE;
+use stoa_rpc::leaf::{LeafService, REFERENCE};
 use stoa_rpc::session::StatementOutcome;
 
 use super::Shared;
@@ -23,6 +23,25 @@ pub(super) const IN_DOUBT_DELAY: Duration = Duration::from_secs(1);
 const AT_ONCE: usize = 8;
 
 impl Shared {
+    /// Advances the clocks here and on a leaf past each other. In an archive, a resolution must be later than its decision.
+    pub(super) fn exchange_clocks(&self, leaf: &dyn LeafService) -> stoa_rpc::Result<()> {
+        if self.admin.catalog().feature_level >= stoa_catalog::FeatureLevel::V2 {
+            self.clock.observe(leaf.exchange_clocks(self.clock.tick())()?);
+        }
+        Ok(())
+    }
+
+    /// The commit timestamp of a transaction, from the master of its deciding partition.
+    pub(super) fn decision(
+        &self,
+        leaf: &dyn LeafService,
+        decider: (&str, u32),
+        transaction: u64,
+    ) -> stoa_rpc::Result<Option<u64>> {
+        let outcome = leaf.outcome(decider.0, decider.1, transaction)?;
+        self.exchange_clocks(leaf).map(|()| outcome)
+    }
+
     /// Asks a partition for the outcome of a transaction until it is known, for a while, or until `over`; `None`: it did not answer. One
     /// that is asked has decided then, if it had not: what it does not know never commits.
     pub(super) fn ask(
@@ -37,7 +56,7 @@ impl Shared {
             let (current, children) = self.admin.catalog().descendants(database, ordinal);
             let (database, ordinal) = (current.as_str(), children.start);
             let leaf = master(self, database, ordinal).and_then(|address| self.leaves.leaf(&address).ok());
-            let outcome = leaf.and_then(|leaf| leaf.outcome(database, ordinal, transaction).ok());
+            let outcome = leaf.and_then(|leaf| self.decision(&*leaf, (database, ordinal), transaction).ok());
             if outcome.is_some() || over() || began.elapsed() > self.retry_limit.0 || wait(ASK, cancel).is_err() {
                 return outcome;
             }

@@ -97,13 +97,14 @@ fn send<'a>(shared: &Shared, requests: impl Iterator<Item = (&'a String, Resolve
     let (mut sent, mut blocking) = (Vec::new(), Vec::new());
     for (address, request) in requests {
         match shared.leaves.commit_link(address) {
-            Some(link) => sent.push((address, link.resolve(&request))),
+            Some(link) => sent.push((address, link.resolve(&request, shared.clock.tick()))),
             None => blocking.push((address, request)),
         }
     }
     // These leaves have no open connection, or the cluster is below feature level 2.
     let replies = parallel::map(blocking, usize::MAX, |(address, request)| {
         let (leaf, batches) = (shared.leaves.leaf(address)?, shared.admin.catalog().feature_level >= FeatureLevel::V1);
+        shared.exchange_clocks(&*leaf)?;
         Ok((address, if batches { leaf.resolve_all(request) } else { request.one_by_one(&*leaf) }))
     });
     let mut resolved = BTreeSet::new();

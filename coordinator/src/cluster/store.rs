@@ -411,8 +411,19 @@ impl Store for Cluster {
         self.shared.admin.administer(command, &self.shared, &self.auth(), cancel)
     }
 
-    fn administer_with_users(&self, command: &AdminCommand, cancel: &CancelToken) -> Result<Outcome> {
-        crate::admin::commands::run_backup_command(command, &self.shared, &self.database, Some(self), cancel)
+    fn administer_backups(
+        &self,
+        command: &AdminCommand,
+        with_users: bool,
+        progress: &Progress,
+        cancel: &CancelToken,
+    ) -> Result<Outcome> {
+        let accounts = with_users.then_some(self as &dyn Store);
+        crate::admin::commands::run_backup_command(command, &self.shared, &self.database, accounts, progress, cancel)
+    }
+
+    fn archives(&self) -> Option<&dyn stoa_engine::internal::Archives> {
+        Some(self)
     }
 
     fn worker_threads(&self) -> usize {

@@ -54,6 +54,13 @@ impl Observer {
         self.found().into_iter().map(|trouble| trouble.text).collect()
     }
 
+    /// The archives by database, while this coordinator leads.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn archives(&self) -> Vec<(String, stoa_engine::internal::ArchiveStatus)> {
+        self.admin.archivers.by_name(&self.admin).into_iter().map(|(database, archiver)| (database, archiver.status())).collect()
+    }
+
     fn found(&self) -> Vec<Trouble> {
         let catalog = self.admin.catalog();
         if catalog.coordinators.is_empty() {

@@ -30,6 +30,9 @@ impl Watch {
                 }
             }
             moves.changes.retain(|change| reported(change.partition) && is_safe(change));
+            moves.changes.retain(|change| {
+                change.copies.master == Some(master) || admin.archivers.allows_move(admin, name, change.partition)
+            });
             moves.dropped.retain(|(ordinal, _)| moves.changes.iter().any(|change| change.partition == *ordinal));
             if moves.changes.is_empty() {
                 continue;

@@ -1,5 +1,6 @@
 // The page: login, and one view at a time, which the address names: #/view/argument/...
 
+import { archive } from "/archive.js";
 import { cluster } from "/cluster.js";
 import { editor } from "/editor.js";
 import { element } from "/elements.js";
@@ -22,6 +23,7 @@ const VIEWS = [
   ["storage", "Storage", storage],
   ["pipelines", "Pipelines", pipelines],
   ["views", "Views", materializedViews],
+  ["archive", "Archive", archive],
   ["metrics", "Metrics", metrics],
   ["cluster", "Cluster", cluster],
 ];

@@ -27,7 +27,7 @@ use stoa_server::{Backend, ErrorCode};
 use logins::{Login, Logins};
 
 /// The files of the page: path, type, text.
-const FILES: [(&str, &str, &str); 20] = [
+const FILES: [(&str, &str, &str); 21] = [
     ("/", HTML, include_str!("../page/index.html")),
     ("/console.css", "text/css; charset=utf-8", include_str!("../page/console.css")),
     ("/console.js", SCRIPT, include_str!("../page/console.js")),
@@ -37,6 +37,7 @@ const FILES: [(&str, &str, &str); 20] = [
     ("/table.js", SCRIPT, include_str!("../page/table.js")),
     ("/chart.js", SCRIPT, include_str!("../page/chart.js")),
     ("/highlight.js", SCRIPT, include_str!("../page/highlight.js")),
+    ("/archive.js", SCRIPT, include_str!("../page/archive.js")),
     ("/schema.js", SCRIPT, include_str!("../page/schema.js")),
     ("/top.js", SCRIPT, include_str!("../page/top.js")),
     ("/sessions.js", SCRIPT, include_str!("../page/sessions.js")),

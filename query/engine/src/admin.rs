@@ -1,7 +1,7 @@
 //! Administrative commands on a data directory: it has backups and users, but no nodes.
 
 use stoa_admin::AdminCommand;
-use stoa_exec::CancelToken;
+use stoa_exec::{CancelToken, Progress};
 use stoa_sql::internal::AccountStatement;
 
 use crate::authorization::statements::run_account_statement;
@@ -16,7 +16,7 @@ pub(crate) fn administer(store: &Embedded, command: &AdminCommand, cancel: &Canc
     let database = store.database();
     match command {
         AdminCommand::Backup { .. } | AdminCommand::Restore { .. } | AdminCommand::Backups(_) => {
-            backups(store, command, None, cancel)
+            backups(store, command, None, &Progress::default(), cancel)
         }
         AdminCommand::CreateDatabase { name, if_not_exists, .. } => {
             Ok(Outcome::Done(databases::create(database, name, *if_not_exists, None)?))
@@ -47,6 +47,11 @@ pub(crate) fn administer(store: &Embedded, command: &AdminCommand, cancel: &Canc
 pub(crate) use crate::embedded::backups::administer as backups;
 
 #[cfg(not(feature = "backup"))]
-pub(crate) fn backups(_: &Embedded, _: &AdminCommand, _: Option<&dyn crate::Store>, _: &CancelToken) -> Result<Outcome> {
-    Err(Error::Invalid("this build has no backup support".into()))
+pub(crate) fn backups(_: &Embedded, _: &AdminCommand, _: Option<&dyn Store>, _: &Progress, _: &CancelToken) -> Result<Outcome> {
+    Err(no_backups())
+}
+
+#[cfg(not(feature = "backup"))]
+pub(crate) fn no_backups() -> Error {
+    Error::Invalid("this build has no backup support".into())
 }

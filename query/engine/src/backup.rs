@@ -7,11 +7,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use stoa_backup::internal::{Point, RestorePin, RestoreProgress, Schema, schema_at};
 use stoa_backup::{Backup, CLUSTER, MANIFEST, Place, new_name};
 use stoa_catalog::Definition;
 use stoa_columnstore::Database;
 use stoa_columnstore::internal::{GlobalKey, global_keys};
-use stoa_exec::CancelToken;
+use stoa_exec::{CancelToken, Progress};
 
 use crate::{Error, Result, Store, count};
 
@@ -22,6 +23,29 @@ pub struct Origin<'a> {
     pub place: &'a str,
     /// Its name; `None`: the newest.
     pub backup: Option<&'a str>,
+}
+
+/// The location of a running restore. A point in an archive cannot expire while this lives.
+pub struct Restoring<'a> {
+    /// The location, whose reads count as progress.
+    pub place: Place<'a>,
+    /// What the statement shows.
+    pub progress: RestoreProgress,
+    _pin: Option<RestorePin>,
+}
+
+impl<'a> Restoring<'a> {
+    /// Opens the location.
+    ///
+    /// # Errors
+    /// If it cannot be read, or the point has expired.
+    pub fn open(from: Origin<'_>, shown: &Progress, cancelled: &'a dyn Fn() -> bool) -> Result<Restoring<'a>> {
+        let progress = RestoreProgress::default();
+        let (place, followed) = (Place::open(from.place, false, cancelled)?.with_progress(&progress), progress.clone());
+        shown.follow(Arc::new(move || followed.now()));
+        let pin = from.backup.and_then(Point::decode).map(|point| RestorePin::take(&place, &point)).transpose()?;
+        Ok(Restoring { place, progress, _pin: pin.flatten() })
+    }
 }
 
 /// Copies the state of a database; segments that are there already are not copied again, unless `full`.
@@ -57,19 +81,12 @@ impl Origin<'_> {
 
     /// The backups that it may be, the newest first: whole ones.
     pub(crate) fn candidates(&self, place: &Place<'_>) -> Result<Vec<Backup>> {
-        let mut all = place.backups()?;
-        if let Some(name) = self.backup {
-            all.retain(|backup| backup.name == name);
-            match &all[..] {
-                [] => {
-                    return Err(self.failed(&format!("backup '{name}' does not exist: see SHOW BACKUPS")));
-                }
-                [backup] if !backup.is_whole() => return Err(self.failed(&format!("backup {name} is incomplete"))),
-                _ => {}
-            }
+        let Some(name) = self.backup else { return Ok(place.backups()?.into_iter().filter(Backup::is_whole).collect()) };
+        match place.backup(name)? {
+            None => Err(self.failed(&format!("backup '{name}' does not exist: see SHOW BACKUPS"))),
+            Some(backup) if !backup.is_whole() => Err(self.failed(&format!("backup {name} is incomplete"))),
+            Some(backup) => Ok(vec![backup]),
         }
-        all.retain(Backup::is_whole);
-        Ok(all)
     }
 
     /// The error for a place that has only backups of other databases, if any.
@@ -148,21 +165,33 @@ impl Definitions {
     /// Those of a database that is to be backed up.
     #[must_use]
     pub fn of(database: &stoa_catalog::Database) -> Definitions {
-        let dropped = database.tables.values().map(stoa_catalog::Definition::table).filter(|def| def.is_dropped());
-        let dropped_keys = Vec::from_iter(dropped.flat_map(|def| global_keys(def)).map(GlobalKey::table_name));
-        let is_live = |def: &stoa_columnstore::TableDef| !def.is_dropped() && !dropped_keys.contains(&def.name);
-        let definitions = Definitions {
+        Definitions {
             version: 1,
             database: database.sql_name().to_owned(),
             partitions: database.partitions.len() as u32,
             redundancy: database.redundancy,
-            tables: database.tables.values().filter(|definition| is_live(definition.table())).cloned().collect(),
+            tables: database.tables.values().cloned().collect(),
             views: database.views.values().cloned().collect(),
             asynchronous: database.asynchronous,
             collation: database.collation.clone(),
             bytes: None,
-        };
-        if definitions.needs_version_5() { Definitions { version: VERSION, ..definitions } } else { definitions }
+        }
+        .for_backup()
+    }
+
+    fn of_archived(schema: Schema) -> Definitions {
+        let Schema { name: database, partitions, redundancy, asynchronous, collation, tables, views } = schema;
+        let tables = tables.into_iter().map(Definition::new).collect();
+        Definitions { version: 1, database, partitions, redundancy, tables, views, asynchronous, collation, bytes: None }
+            .for_backup()
+    }
+
+    /// Without the recycle bin, and with the lowest version that suffices.
+    fn for_backup(mut self) -> Definitions {
+        let dropped = self.tables.iter().map(Definition::table).filter(|def| def.is_dropped());
+        let dropped_keys = Vec::from_iter(dropped.flat_map(|def| global_keys(def)).map(GlobalKey::table_name));
+        self.tables.retain(|table| !table.table().is_dropped() && !dropped_keys.contains(&table.table().name));
+        if self.needs_version_5() { Definitions { version: VERSION, ..self } } else { self }
     }
 
     /// Whether a table, a view or the default collation needs version 5 of the data directory, and feature level 2.
@@ -204,6 +233,9 @@ impl Definitions {
 
     /// Those in a backup of a cluster.
     pub(crate) fn read(place: &Place<'_>, from: Origin<'_>, backup: &str) -> Result<Definitions> {
+        if let Some(schema) = Point::decode(backup).map(|point| schema_at(place, &point)).transpose()?.flatten() {
+            return Ok(Definitions::of_archived(schema));
+        }
         let bytes = place.read(backup, CLUSTER)?.unwrap_or_default();
         Definitions::decode(&bytes).map_err(|why| from.failed(&format!("backups/{backup}/{CLUSTER} is damaged: {why}")))
     }

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use arrow::temporal_conversions::timestamp_ms_to_datetime;
 use stoa_admin::BackupsCommand;
+use stoa_backup::internal::check_archives;
 use stoa_backup::{Backup, CLUSTER, Damage, MANIFEST, Place, Removed, made_at, now};
 use stoa_columnstore::{BackupContents, BackupSegment};
 use stoa_exec::CancelToken;
@@ -122,11 +123,9 @@ fn show(place: &Place<'_>) -> Result<Outcome> {
 
 fn check(place: &Place<'_>, only: Option<&str>) -> Result<Outcome> {
     let (mut rows, mut seen) = (Vec::new(), HashMap::new());
-    let all = place.backups()?;
-    if let Some(name) = only.filter(|name| !all.iter().any(|backup| backup.name == **name)) {
-        return Err(Error::Invalid(format!("backup '{name}' does not exist in this location: see SHOW BACKUPS")));
-    }
-    for backup in all.iter().filter(|backup| only.is_none_or(|name| backup.name == name)) {
+    let mut all = place.backups()?;
+    all.retain(|backup| only.is_none_or(|name| backup.name == name));
+    for backup in &all {
         let mut row = |database: &str, state: &str, file: &str, what: &str| {
             rows.push([backup.name.as_str(), database, state, file, what].map(str::to_owned));
         };
@@ -145,6 +144,14 @@ fn check(place: &Place<'_>, only: Option<&str>) -> Result<Outcome> {
                 damages.iter().for_each(|damage| row(&database, "damaged", &damage.file, &damage.what));
             }
         }
+    }
+    for (name, database, damages) in check_archives(place, only, &mut seen)? {
+        let row = |state: &str, file: &str, what: &str| [&name, &database, state, file, what].map(str::to_owned);
+        rows.extend(damages.is_empty().then(|| row("whole", "", "")));
+        rows.extend(damages.iter().map(|damage| row("damaged", &damage.file, &damage.what)));
+    }
+    if let Some(name) = only.filter(|_| rows.is_empty()) {
+        return Err(Error::Invalid(format!("backup '{name}' does not exist in this location: see SHOW BACKUPS")));
     }
     text_table(&["Backup", "Database", "State", "File", "Details"], &rows)
 }

@@ -2,6 +2,8 @@
 
 mod accounts;
 #[cfg(feature = "backup")]
+mod archive;
+#[cfg(feature = "backup")]
 pub(crate) mod backups;
 mod load;
 mod recycle_bin;
@@ -71,6 +73,8 @@ pub struct Embedded {
     _expiry: Option<Arc<ExpiryThread>>,
     pub(crate) ttl: Option<Arc<TtlThread>>,
     view_states: Arc<ViewStates>,
+    #[cfg(feature = "backup")]
+    archive: Option<Arc<archive::DirectoryArchive>>,
 }
 
 impl Embedded {
@@ -125,19 +129,31 @@ impl Embedded {
             _expiry: None,
             ttl: None,
             view_states,
+            #[cfg(feature = "backup")]
+            archive: None,
         };
+        #[cfg(feature = "backup")]
+        let archive = Some(Arc::new(archive::DirectoryArchive::open(&store.database)?));
         databases::purge_staged(&store.database)?;
-        for name in store.databases() {
-            let home: Arc<dyn Store> = Arc::new(store.on(&name));
+        store.recover_ddl()?;
+        let ttl = Some(Arc::new(TtlThread::start(store.clone())?));
+        let store = Embedded { ttl, _expiry: Some(Arc::new(ExpiryThread::start(store.clone())?)), ..store };
+        #[cfg(feature = "backup")]
+        let store = Embedded { archive, ..store };
+        Ok(store)
+    }
+
+    /// Removes what ended sessions have left: unfinished DDL statements and temporary tables.
+    fn recover_ddl(&self) -> Result<()> {
+        for name in databases::all(&self.database) {
+            let home: Arc<dyn Store> = Arc::new(self.on(&name));
             roll_back_abandoned_ddl(&*home)?;
             repair_interrupted_ddl(&home)?;
         }
-        // Those of sessions that ended with their process.
-        for table in store.database.tables().iter().filter(|table| table.def.is_temporary()) {
-            store.database.drop_table(table.name(), true)?;
+        for table in self.database.tables().iter().filter(|table| table.def.is_temporary()) {
+            self.database.drop_table(table.name(), true)?;
         }
-        let ttl = Some(Arc::new(TtlThread::start(store.clone())?));
-        Ok(Embedded { ttl, _expiry: Some(Arc::new(ExpiryThread::start(store.clone())?)), ..store })
+        Ok(())
     }
 
     /// Sets how long the tables and databases that are dropped from now on can be recovered; zero deletes them at once.
@@ -490,8 +506,19 @@ impl Store for Embedded {
         }
     }
 
-    fn administer_with_users(&self, command: &AdminCommand, cancel: &CancelToken) -> Result<Outcome> {
-        admin::backups(self, command, Some(self), cancel)
+    fn administer_backups(
+        &self,
+        command: &AdminCommand,
+        with_users: bool,
+        progress: &Progress,
+        cancel: &CancelToken,
+    ) -> Result<Outcome> {
+        admin::backups(self, command, with_users.then_some(self), progress, cancel)
+    }
+
+    #[cfg(feature = "backup")]
+    fn archives(&self) -> Option<&dyn crate::archives::Archives> {
+        Some(self.archive.as_deref()?)
     }
 
     fn worker_threads(&self) -> usize {

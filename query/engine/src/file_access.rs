@@ -82,13 +82,18 @@ impl FileAccess {
     /// A command with its backup location resolved like the name of a file.
     pub(crate) fn confine(&self, command: &AdminCommand) -> Result<AdminCommand> {
         let mut command = command.clone();
-        if let (FileAccess::Below(folders), Some(place)) = (self, backup_place(&mut command)) {
+        backup_place(&mut command).map_or(Ok(()), |place| self.confine_place(place)).map(|()| command)
+    }
+
+    /// Resolves a backup location like the name of a file.
+    pub(crate) fn confine_place(&self, place: &mut String) -> Result<()> {
+        if let FileAccess::Below(folders) = self {
             *place = self.resolve_backup_place(folders, place).ok_or_else(|| {
                 let advice = "start the server with --files for it, or run the statement there with `stoa sql --data DIR`";
                 Error::Invalid(format!("backup location '{place}' is outside the allowed directories: {advice}"))
             })?;
         }
-        Ok(command)
+        Ok(())
     }
 
     fn resolve_backup_place(&self, folders: &[PathBuf], place: &str) -> Option<String> {

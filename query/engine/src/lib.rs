@@ -8,6 +8,8 @@
 #![forbid(unsafe_code)]
 
 mod admin;
+#[cfg(feature = "backup")]
+mod archives;
 mod authorization;
 #[cfg(feature = "backup")]
 mod backup;
@@ -60,6 +62,8 @@ mod writes;
 /// Items that Stoa's other crates need, and that carry no promise of compatibility.
 #[doc(hidden)]
 pub mod internal {
+    #[cfg(feature = "backup")]
+    pub use crate::archives::{Archives, archive_name};
     pub use crate::authorization::account::Account;
     pub use crate::authorization::audit::log_login;
     pub use crate::authorization::changes::check_privilege_names;
@@ -72,7 +76,7 @@ pub mod internal {
     #[cfg(feature = "backup")]
     pub use crate::backup::accounts::{account_document, read_accounts, save_accounts, with_accounts};
     #[cfg(feature = "backup")]
-    pub use crate::backup::{newer_backup_hint, source::BackupDatabase};
+    pub use crate::backup::{Restoring, newer_backup_hint, source::BackupDatabase};
     pub use crate::context::upload::{Upload, Uploaded};
     pub use crate::context::variables::global::{announced_version, report_settings};
     #[cfg(feature = "backup")]
@@ -101,6 +105,8 @@ pub mod internal {
     pub use crate::store::small_write::{SmallOutcome, SmallPlan, SmallRun, SmallSource};
     pub use crate::store::statistics::StoreStatistics;
     pub use crate::transaction::recopied::recopied_error;
+    #[cfg(feature = "backup")]
+    pub use stoa_backup::internal::ArchiveStatus;
     pub use stoa_catalog::internal::{AccountExport, Accounts};
 }
 

@@ -424,13 +424,26 @@ pub trait Store: Send + Sync {
     /// Those of the command, or that this store has nothing to administer.
     fn administer(&self, command: &AdminCommand, cancel: &CancelToken) -> Result<Outcome>;
 
-    /// Runs BACKUP DATABASE or RESTORE DATABASE, including the accounts.
+    /// Runs a command about backups, which may include the accounts.
     ///
     /// # Errors
     /// As [`Store::administer`].
     #[doc(hidden)]
-    fn administer_with_users(&self, _command: &AdminCommand, _cancel: &CancelToken) -> Result<Outcome> {
-        Err(crate::authorization::statements::no_accounts())
+    fn administer_backups(
+        &self,
+        command: &AdminCommand,
+        with_users: bool,
+        _: &Progress,
+        cancel: &CancelToken,
+    ) -> Result<Outcome> {
+        if with_users { Err(crate::authorization::statements::no_accounts()) } else { self.administer(command, cancel) }
+    }
+
+    /// Its continuous archives.
+    #[cfg(feature = "backup")]
+    #[doc(hidden)]
+    fn archives(&self) -> Option<&dyn crate::archives::Archives> {
+        None
     }
 
     /// The number of worker threads of this process.

@@ -2,6 +2,7 @@
 
 mod access;
 pub(crate) mod accounts;
+pub(crate) mod archive;
 mod change;
 mod copy;
 mod create;
@@ -254,6 +255,9 @@ pub enum Statement {
     /// A statement about users or roles that is no [`AdminCommand`].
     #[doc(hidden)]
     Accounts(Box<accounts::AccountStatement>),
+    /// A statement about continuous archives.
+    #[doc(hidden)]
+    Archive(Box<archive::ArchiveStatement>),
 }
 
 /// What is done with a savepoint of a transaction, which has a name.
@@ -347,6 +351,7 @@ impl Statement {
             | Statement::DescribeFile(_)
             | Statement::DescribeQuery(_)
             | Statement::WithUsers(_)
+            | Statement::Archive(_)
             | Statement::LeaveOut { .. }
             | Statement::Kill { .. }
             | Statement::SetTimeZone { .. }
@@ -374,6 +379,7 @@ impl Statement {
             | Statement::Alter(_)
             | Statement::AlterKeys(..) => true,
             Statement::Admin(command) | Statement::WithUsers(command) => command.effect() == Effect::Catalog,
+            Statement::Archive(statement) => statement.effect() == Effect::Catalog,
             Statement::Accounts(statement) => statement.access() == Access::Admin,
             Statement::Recycle(statement) => !matches!(statement, Recycle::Show(_)),
             Statement::RowPolicy(statement) => statement.is_ddl(),

@@ -29,7 +29,7 @@ const LAYERS: [(&str, &str); 5] = [
     ("exec/src/lib.rs", "self error batch context expression operators pipeline query write compat"),
     (
         "columnstore/src/lib.rs",
-        "self error version snapshot_holds cache clock checksum disk predicate values encoding index definition options segment table \
+        "self error version snapshot_holds cache clock checksum disk position spool predicate values encoding index definition options segment table \
          log catalog database",
     ),
     (
@@ -38,7 +38,7 @@ const LAYERS: [(&str, &str); 5] = [
          ddl_barrier deadlock lock_table view_builds self background indexer view_states staging \
          group_commit pending_commit commit \
          replication replica copy prepared_deletes new_segments patch fold merge_policy rewrite maintenance merge_status repair log_check scrubber \
-         locks ddl schema insert backup commit_pause split writer transaction",
+         locks ddl schema insert backup archived_log replay commit_pause split writer transaction",
     ),
 ];
 

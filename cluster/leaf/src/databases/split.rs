@@ -125,6 +125,9 @@ impl Databases {
         open.extend(built.map(|parts| (attempt.target.clone(), parts)));
         // If the new database is lost, the old one remains as a closed orphan.
         let Some(old) = open.contains_key(&attempt.target).then(|| open.remove(name)).flatten() else { return };
+        if let Some(new) = open.get(&attempt.target).filter(|_| self.spools.location(&attempt.target).is_some()) {
+            self.archiving.note_split((name, &old), (&attempt.target, new));
+        }
         drop(open);
         old.partitions.values().for_each(|copy| copy.end());
         if let Err(error) = self.mark(name, attempt.number, Stage::Retired) {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Method, clocks, periodic};
+use super::{Method, clocks, periodic, with_clock};
 use crate::leaf::LeafService;
 use crate::query::open::OpenQueries;
 use crate::replication::append;
@@ -21,7 +21,10 @@ pub(crate) struct Endpoint {
 impl Endpoint {
     pub fn answer(&self, method: Method, message: &[u8]) -> Result<Vec<u8>> {
         match method {
-            Method::EXECUTE => self.transactions.execute(&*self.service, message),
+            Method::EXECUTE => {
+                let reply = self.transactions.execute(&*self.service, message)?;
+                Ok(with_clock(reply, self.service.exchange_clocks(0)().unwrap_or(0)))
+            }
             Method::OPERATOR => self.transactions.call_operator(&*self.service, message),
             Method::END_OPERATOR => self.transactions.end_operator(message),
             Method::CLOCK => clocks::serve_exchange(&*self.service, message),
@@ -30,6 +33,7 @@ impl Endpoint {
             Method::LATENCY => periodic::serve_latency(&*self.service),
             Method::RENEW_LEASES => periodic::serve_leases(&*self.service, message),
             Method::SETTINGS => self.service.settings(),
+            Method::ARCHIVE => self.service.archive(message),
             Method::END_QUERY => self.end_query(message),
             Method::DELIVER => self.deliver(message),
             Method::LOOK_UP => lookup::serve(&*self.service, message),

@@ -27,7 +27,7 @@ const FIRST_SEGMENT_WORDS: u32 = 256;
 pub(crate) struct Method(pub u16);
 
 impl Method {
-    /// `Request` and `Reply` of `statement.capnp`.
+    /// `Request` and `Reply` of `statement.capnp`. The leaf's clock follows the reply.
     pub const EXECUTE: Method = Method(0);
     /// `LookUp` and `Output` of `statement.capnp`.
     pub const LOOK_UP: Method = Method(1);
@@ -47,7 +47,7 @@ impl Method {
     pub const DELIVER: Method = Method(6);
     /// `Appends` and `Appended` of `leaf.capnp`.
     pub const APPEND: Method = Method(10);
-    /// The parameters of `Leaf.resolveAll`, and an empty reply.
+    /// The parameters of `Leaf.resolveAll` followed by the caller's clock, and an empty reply.
     pub const RESOLVE: Method = Method(11);
     /// `ResyncOffer` and `ResyncReply` of `statement.capnp`.
     pub const RESYNC: Method = Method(66);
@@ -69,6 +69,8 @@ impl Method {
     pub const CHANGE: Method = Method(53);
     /// An empty request, and the global settings in JSON.
     pub const SETTINGS: Method = Method(81);
+    /// A request about archives and its reply, in JSON.
+    pub const ARCHIVE: Method = Method(82);
     /// `LoadRows` of `leaf.capnp`.
     pub const LOAD_ROWS: Method = Method(40);
 
@@ -89,6 +91,7 @@ impl Method {
             Method::RUN_FRAGMENT => "it is running a query fragment",
             Method::OPERATOR => "it is writing rows",
             Method::LOAD_ROWS => "it is receiving rows",
+            Method::ARCHIVE => "it is archiving",
             Method::DELIVER => "another leaf is receiving rows",
             Method(10..30) => "it is replicating",
             _ if self.is_periodic() => "it is being checked",
@@ -109,4 +112,16 @@ pub(crate) fn encode<M: Owned>(write: impl FnOnce(M::Builder<'_>) -> capnp::Resu
 pub(crate) fn decode<M: Owned, T>(mut bytes: &[u8], read: impl FnOnce(M::Reader<'_>) -> capnp::Result<T>) -> Result<T> {
     let message = serialize::read_message_from_flat_slice(&mut bytes, reader_options())?;
     Ok(read(message.get_root()?)?)
+}
+
+/// Appends a reading of the sender's logical clock to a message.
+pub(crate) fn with_clock(mut message: Vec<u8>, clock: u64) -> Vec<u8> {
+    message.extend(clock.to_le_bytes());
+    message
+}
+
+/// The reading that follows a message; 0 if there is none.
+pub(crate) fn clock_after(mut bytes: &[u8]) -> u64 {
+    let is_read = serialize::read_message_from_flat_slice(&mut bytes, reader_options()).is_ok();
+    bytes.first_chunk().filter(|_| is_read).map_or(0, |clock| u64::from_le_bytes(*clock))
 }

@@ -338,6 +338,11 @@ impl LeafService for RemoteLeaf {
         DirectCall::prompt(self, Method::SETTINGS, vec![])()
     }
 
+    fn archive(&self, request: &[u8]) -> Result<Vec<u8>> {
+        // The first upload has all segments. A leaf that hangs ends the call sooner.
+        DirectCall::start(self, Method::ARCHIVE, request.to_vec()).wait(Some(Duration::from_secs(24 * 3600)))
+    }
+
     fn metrics(&self, names: &[String]) -> Result<Vec<u8>> {
         let names = names.to_vec();
         self.open.remote.call(self.silence, move |leaf| async move {

@@ -290,6 +290,15 @@ pub trait LeafService: Send + Sync {
         Err(crate::Failure::new(crate::FailureKind::User, "this leaf does not report its settings"))
     }
 
+    /// Answers a request about continuous archives. Both are JSON.
+    ///
+    /// # Errors
+    /// Those of the request.
+    #[doc(hidden)]
+    fn archive(&self, _request: &[u8]) -> Result<Vec<u8>> {
+        Err(crate::Failure::new(crate::FailureKind::User, "this leaf does not support archives"))
+    }
+
     /// The next bytes of a segment file, from a copy in any role.
     ///
     /// # Errors

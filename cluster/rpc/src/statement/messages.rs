@@ -225,6 +225,7 @@ pub(super) fn write_reply(from: Reply, mut to: reply::Builder<'_>) -> Result<()>
 
 pub(super) fn read_reply(from: reply::Reader<'_>) -> Result<Reply> {
     Ok(Reply {
+        clock: 0,
         is_current: from.get_is_current(),
         outputs: from.get_outputs()?.iter().map(read_output).collect::<Result<_>>()?,
         failure: crate::messages::read_done(from.get_result()?).err(),

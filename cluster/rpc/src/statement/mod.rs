@@ -45,6 +45,8 @@ pub struct Reply {
     pub failure: Option<Failure>,
     /// The leaf did not reply, so further steps may have run.
     pub is_lost: bool,
+    /// The leaf's logical clock after the steps; 0 below feature level 2.
+    pub clock: u64,
     /// The remaining steps are to be sent again.
     is_paused: bool,
 }

@@ -15,7 +15,7 @@ use super::operator::{DirectWrite, OperatorSetup};
 use super::step::{Output, Step};
 use super::{CALL_BYTES, Reply, Request};
 use crate::direct::client::DirectCall;
-use crate::direct::{Method, decode, encode};
+use crate::direct::{Method, clock_after, decode, encode};
 use crate::io::gone;
 use crate::leaf::client::RemoteLeaf;
 use crate::leaf::{LeafTransaction, WriteSetup};
@@ -138,7 +138,8 @@ impl Participant {
 
     /// Adds the reply of a call to `so_far`. Returns whether more steps are to be sent.
     fn receive(&self, sent: Sent, request: &Request<'_>, so_far: &mut Reply, limit: Option<Duration>) -> Result<bool> {
-        let mut reply = decode::<wire::reply::Owned, _>(&sent.call.wait(limit)?, read_reply)?;
+        let message = sent.call.wait(limit)?;
+        let mut reply = Reply { clock: clock_after(&message), ..decode::<wire::reply::Owned, _>(&message, read_reply)? };
         let done = reply.outputs.len();
         if done > sent.steps || (done == 0 && reply.is_paused && so_far.is_paused) {
             return Err(Output::unexpected());

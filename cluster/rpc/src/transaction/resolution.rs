@@ -4,7 +4,7 @@ use stoa_schema::leaf_capnp::{leaf, resolution};
 
 use crate::Result;
 use crate::direct::client::DirectCall;
-use crate::direct::{Method, decode, encode};
+use crate::direct::{Method, clock_after, decode, encode, with_clock};
 use crate::leaf::LeafService;
 use crate::messages::read_done;
 use crate::replication::append::CommitLink;
@@ -73,14 +73,15 @@ impl ResolveRequest {
 }
 
 impl CommitLink {
-    /// Sends a request for [`LeafService::resolve_all`]. The result waits for the reply.
-    pub fn resolve(&self, request: &ResolveRequest) -> impl FnOnce() -> Result<()> + use<> {
-        let message = encode::<leaf::resolve_all_params::Owned>(|to| request.write(to));
+    /// Sends a request for [`LeafService::resolve_all`]. The result waits for the reply. Its records get times after `clock`.
+    pub fn resolve(&self, request: &ResolveRequest, clock: u64) -> impl FnOnce() -> Result<()> + use<> {
+        let message = encode::<leaf::resolve_all_params::Owned>(|to| request.write(to)).map(|message| with_clock(message, clock));
         let (call, limit) = (message.map(|message| DirectCall::start(&self.0, Method::RESOLVE, message)), self.0.silence);
         move || call?.wait(Some(limit)).map(drop)
     }
 }
 
 pub(crate) fn serve(service: &dyn LeafService, message: &[u8]) -> Result<Vec<u8>> {
+    let _ = service.exchange_clocks(clock_after(message))();
     service.resolve_all(decode::<leaf::resolve_all_params::Owned, _>(message, ResolveRequest::read)?).map(|()| vec![])
 }

@@ -131,8 +131,10 @@ impl ClusterTransaction {
         steps.push(Step::Commit { ordinal, prepared: commit.bound });
         steps.extend((ends && (self.may_hold_locks || self.reads.is_some())).then_some(Step::Lock(LockRequest::Release(0))));
         let calls = Calls::from([(address.clone(), steps)]);
-        let Reply { mut outputs, failure, is_lost, is_current, .. } =
+        let Reply { mut outputs, failure, is_lost, is_current, clock, .. } =
             own.exchange(&calls, purpose, ends).map_or_else(Reply::from, |mut all| all.remove(0));
+        // In an archive, the resolutions must be later than the decision.
+        own.clock.observe(clock);
         let steps = &calls[&address][..work];
         let outcome = match (outputs.get(position), failure) {
             (Some(Output::Timestamp(timestamp)), _) => Ok(*timestamp),

@@ -77,7 +77,9 @@ impl Requirements<'_> {
             // The session checks that its user is an administrator.
             Statement::Settings(_) => Ok(()),
             Statement::ShowMergeStatus { table: Some(table) } => self.check_described(table),
-            Statement::ShowMergeStatus { table: None } => self.account.check(Privilege::Cluster, &Scope::Everywhere),
+            Statement::ShowMergeStatus { table: None } | Statement::Archive(_) => {
+                self.account.check(Privilege::Cluster, &Scope::Everywhere)
+            }
             Statement::RowPolicy(statement) => self.check_row_policy(statement),
             Statement::Describe { name } => self.check_listed_columns(name),
             Statement::Show(show) => self.check_show(show),

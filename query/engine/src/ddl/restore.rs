@@ -6,12 +6,14 @@
 use stoa_admin::{AdminCommand, BackupsCommand};
 use stoa_backup::{MANIFEST, Place};
 use stoa_columnstore::{SchemaChange, TableDef, TableKind, Ttl};
-use stoa_exec::CancelToken;
+use stoa_exec::{CancelToken, Progress};
 use stoa_plan::names::{TableName, has_reserved_character, qualified, relative};
 
 use super::recycle::with_hint;
 use super::schema::SchemaTransaction;
 use super::{distribution, sequences, ttl, variables};
+use crate::archives::note_restore;
+use crate::backup::Restoring;
 use crate::backup::source::BackupDatabase;
 use crate::names::kinds;
 use crate::statements::expressions;
@@ -19,10 +21,16 @@ use crate::writes::Writes;
 use crate::{Definitions, Error, Origin, Outcome, Result, Store, count, is_sequence, renamed};
 
 /// Runs RESTORE TABLE, and passes other commands on to the store.
-pub(crate) fn administer(writes: &Writes, command: &AdminCommand, cancel: &CancelToken) -> Result<Outcome> {
+pub(crate) fn administer(writes: &Writes, command: &AdminCommand, progress: &Progress, cancel: &CancelToken) -> Result<Outcome> {
     let AdminCommand::Backups(BackupsCommand::RestoreTable { database, table, new_database, new_name, place, backup }) = command
     else {
-        return writes.store().administer(command, cancel);
+        return match command {
+            AdminCommand::Restore { .. } | AdminCommand::Backups(_) => writes
+                .store()
+                .administer_backups(command, false, progress, cancel)
+                .inspect(|_| note_restore(writes.store(), command)),
+            _ => writes.store().administer(command, cancel),
+        };
     };
     let or = |name: &str, default: &str| if name.is_empty() { default } else { name }.to_owned();
     let (database, name) = (or(database, writes.store().database_name()).to_lowercase(), or(new_name, table));
@@ -34,8 +42,8 @@ pub(crate) fn administer(writes: &Writes, command: &AdminCommand, cancel: &Cance
     let home = writes.store().in_database(&target)?;
     let (writes, cancelled) = (writes.scoped(|names| names.cx.store = home), || cancel.check().is_err());
     let origin = Origin { place, backup: Some(backup.as_str()).filter(|name| !name.is_empty()) };
-    let place = Place::open(place, false, &cancelled)?;
-    let source = find(&place, origin, &database)?;
+    let restoring = Restoring::open(origin, progress, &cancelled)?;
+    let source = find(&restoring.place, origin, &database)?;
     let rows = restore(&writes, &source, table, &name, cancel)?;
     Ok(Outcome::Done(format!("backup {}: table {shown} restored with {}", source.backup, count(rows, "row"))))
 }

@@ -8,9 +8,10 @@ use std::collections::BTreeSet;
 use stoa_admin::AdminCommand;
 use stoa_backup::{MANIFEST, Place};
 use stoa_error::Cause;
-use stoa_exec::CancelToken;
+use stoa_exec::{CancelToken, Progress};
 use stoa_plan::Collation;
 
+use crate::backup::Restoring;
 use crate::backup::accounts::with_accounts;
 use crate::backup::source::BackupDatabase;
 use crate::ddl::restore::{is_empty_database, restore_database};
@@ -22,9 +23,13 @@ pub(crate) fn administer(
     store: &Embedded,
     command: &AdminCommand,
     accounts: Option<&dyn Store>,
+    progress: &Progress,
     cancel: &CancelToken,
 ) -> Result<Outcome> {
-    let restore = |old: &str, new: &str, from: Origin<'_>| restore(store, (old, new), from, accounts, cancel);
+    let cancelled = || cancel.check().is_err();
+    let restore = |old: &str, new: &str, from: Origin<'_>| {
+        restore(store, (old, new), (&Restoring::open(from, progress, &cancelled)?.place, from), accounts, cancel)
+    };
     match command {
         AdminCommand::Backup { database, .. } if !database.is_empty() => {
             Err(Error::Invalid(format!("a data directory is backed up as a whole: omit '{database}'")))
@@ -43,26 +48,26 @@ pub(crate) fn administer(
 fn restore(
     store: &Embedded,
     (old, new): (&str, &str),
-    from: Origin<'_>,
+    (place, from): (&Place<'_>, Origin<'_>),
     accounts: Option<&dyn Store>,
     cancel: &CancelToken,
 ) -> Result<String> {
-    let cancelled = || cancel.check().is_err();
-    let place = Place::open(from.place, false, &cancelled)?;
-    let all = from.candidates(&place)?;
+    let all = from.candidates(place)?;
     if old.is_empty()
         && let Some(backup) = all.iter().find(|backup| backup.has(MANIFEST))
     {
-        return with_accounts(accounts, (&place, from, &backup.name), || {
+        return with_accounts(accounts, (place, from, &backup.name), || {
             crate::backup::drop_orphaned_keys(store.database())?;
             let tables = place.restore(store.database(), (&backup.name, MANIFEST))?;
+            // The backup may have been taken during a DDL statement.
+            store.recover_ddl()?;
             Ok(format!("backup {}: {} restored{}", backup.name, count(tables, "table"), from.newer_hint(&all, &backup.name)))
         });
     }
-    let old = if old.is_empty() { implied_database(store, &place, from)? } else { old.to_owned() };
-    let source = BackupDatabase::find(&place, from, &old, false)?;
+    let old = if old.is_empty() { implied_database(store, place, from)? } else { old.to_owned() };
+    let source = BackupDatabase::find(place, from, &old, false)?;
     let name = if new.is_empty() { &old } else { new };
-    with_accounts(accounts, (&place, from, &source.backup), || {
+    with_accounts(accounts, (place, from, &source.backup), || {
         load(store, &source, name, cancel)?;
         Ok(source.summary(name) + &source.remainder())
     })

@@ -115,6 +115,9 @@ impl Dispatcher {
             // The table is filled outside the transaction. A snapshot taken by its query would show it empty.
             self.transactions().take_snapshot(cancel)?;
         }
+        if let Statement::Archive(_) = statement {
+            return self.execute(statement, cancel, progress, out);
+        }
         if let Statement::Admin(_) | Statement::WithUsers(_) | Statement::Accounts(_) = statement {
             return match self.forward_administration(statement, text, cancel)? {
                 Some(outcome) => out.send(outcome),
@@ -222,8 +225,9 @@ impl Dispatcher {
             Statement::DescribeFile(file) => describe::describe_file(self.queries(), file),
             Statement::DescribeQuery(query) => describe::describe_query(self.queries(), query),
             Statement::Copy(copy) => done(copy::copy(self.writes(), copy, self.cx().client_dialect(), cancel)?),
-            Statement::Admin(command) => self.run_command(command, cancel),
-            Statement::WithUsers(command) => self.administer_with_users(command, cancel),
+            Statement::Admin(command) => self.run_command(command, cancel, progress),
+            Statement::WithUsers(command) => self.administer_with_users(command, cancel, progress),
+            Statement::Archive(statement) => self.run_archive_statement(statement, cancel, progress),
             Statement::Insert(_) | Statement::Update(_) | Statement::Delete(_) | Statement::Merge(_) => {
                 return self.invoke(&run::invocation(self.writes(), statement)?, cancel, progress, out);
             }
@@ -247,16 +251,24 @@ impl Dispatcher {
         out.send(with_visible_names(outcome?))
     }
 
-    fn run_command(&self, command: &AdminCommand, cancel: &CancelToken) -> Result<Outcome> {
-        let command = self.cx().file_access().confine(command)?;
-        #[cfg(feature = "backup")]
-        return crate::ddl::restore::administer(self.writes(), &command, cancel);
-        #[cfg(not(feature = "backup"))]
-        self.store().administer(&command, cancel)
+    #[cfg(feature = "backup")]
+    fn run_command(&self, command: &AdminCommand, cancel: &CancelToken, progress: &Progress) -> Result<Outcome> {
+        crate::ddl::restore::administer(self.writes(), &self.cx().file_access().confine(command)?, progress, cancel)
     }
 
-    fn administer_with_users(&self, command: &AdminCommand, cancel: &CancelToken) -> Result<Outcome> {
-        self.store().administer_with_users(&self.cx().file_access().confine(command)?, cancel)
+    #[cfg(not(feature = "backup"))]
+    fn run_command(&self, command: &AdminCommand, cancel: &CancelToken, _: &Progress) -> Result<Outcome> {
+        self.store().administer(&self.cx().file_access().confine(command)?, cancel)
+    }
+
+    #[cfg(not(feature = "backup"))]
+    #[expect(clippy::unused_self)]
+    fn run_archive_statement(&self, _: &stoa_sql::internal::ArchiveStatement, _: &CancelToken, _: &Progress) -> Result<Outcome> {
+        Err(crate::admin::no_backups())
+    }
+
+    fn administer_with_users(&self, command: &AdminCommand, cancel: &CancelToken, progress: &Progress) -> Result<Outcome> {
+        self.store().administer_backups(&self.cx().file_access().confine(command)?, true, progress, cancel)
     }
 
     fn set_time_zone(&self, zone: &str) -> Result<String> {

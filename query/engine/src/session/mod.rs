@@ -5,6 +5,8 @@
 
 mod accounts;
 mod api;
+#[cfg(feature = "backup")]
+mod archives;
 mod databases;
 mod describe;
 mod dispatch;

@@ -202,7 +202,7 @@ impl Dispatcher {
         values.collect()
     }
 
-    fn single_row(&self, query: &QueryText, cancel: &CancelToken) -> Result<RecordBatch> {
+    pub(super) fn single_row(&self, query: &QueryText, cancel: &CancelToken) -> Result<RecordBatch> {
         let (mut row, mut count) = (None, 0);
         let mut each = |outcome| {
             let (Outcome::Rows { batches, .. } | Outcome::More(batches)) = outcome else { return Ok(()) };

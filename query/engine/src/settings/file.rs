@@ -1,12 +1,11 @@
 //! The persisted settings of a data directory.
 
-use std::fs::{self, File};
-use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::{fs, io};
 
 use parking_lot::Mutex;
-use stoa_columnstore::internal::private_file;
+use stoa_columnstore::internal::replace_file;
 use stoa_sql::internal::GlobalScope;
 
 use super::{GlobalSettings, NewValue, SettingValues};
@@ -65,19 +64,10 @@ impl SettingsFile {
         change(&mut running, &mut persisted);
         if persisted != before.persisted {
             let unwritable = |error| Error::Invalid(format!("cannot write {}: {error}", directory.join(FILE).display()));
-            write(&directory, &persisted).map_err(unwritable)?;
+            let write = || replace_file(&directory.join(FILE), &serde_json::to_vec_pretty(&persisted)?, true);
+            write().map_err(unwritable)?;
         }
         self.settings.replace(running, persisted);
         Ok(())
     }
-}
-
-fn write(directory: &Path, persisted: &SettingValues) -> io::Result<()> {
-    let path = directory.join(FILE);
-    let temporary = path.with_extension("new");
-    let mut file = private_file().create(true).truncate(true).open(&temporary)?;
-    file.write_all(&serde_json::to_vec_pretty(persisted)?)?;
-    file.sync_all()?;
-    fs::rename(&temporary, &path)?;
-    File::open(directory)?.sync_all()
 }

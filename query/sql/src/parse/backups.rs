@@ -4,6 +4,7 @@ use sqlparser::tokenizer::Token;
 use stoa_admin::{AdminCommand, BackupsCommand};
 use stoa_plan::names::TableName;
 
+use super::archives::restore_at;
 use super::cluster::number;
 use super::cursor::Cursor;
 use crate::{SqlError, Statement};
@@ -24,7 +25,7 @@ pub(super) fn backup(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
     with_users(cursor, AdminCommand::Backup { database, to, incremental })
 }
 
-/// `RESTORE [DATABASE] [d [AS new]] FROM ['backup' IN] 'place' [WITH USERS]`.
+/// `RESTORE [DATABASE] [d [AS new]] FROM {['backup' IN] 'place' [WITH USERS] | 'place' AT target}`.
 pub(super) fn restore(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
     cursor.next();
     if cursor.take("TABLE") {
@@ -37,6 +38,8 @@ pub(super) fn restore(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
     let command = if cursor.take("IN") {
         let place = quoted(&mut cursor, "a path")?;
         AdminCommand::Backups(BackupsCommand::Restore { database, new_name, place, backup: from })
+    } else if cursor.take("AT") {
+        return restore_at(cursor, AdminCommand::Restore { database, new_name, from });
     } else {
         AdminCommand::Restore { database, new_name, from }
     };
@@ -53,14 +56,16 @@ fn with_users(mut cursor: Cursor<'_>, command: AdminCommand) -> Result<Statement
     Ok(if has_users { Statement::WithUsers(command) } else { Statement::Admin(command) })
 }
 
-/// `RESTORE TABLE [d.]t [AS [e.]new] FROM ['backup' IN] 'place'`, after TABLE.
+/// `RESTORE TABLE [d.]t [AS [e.]new] FROM {['backup' IN] 'place' | 'place' AT target}`, after TABLE.
 fn restore_table(mut cursor: Cursor<'_>) -> Result<Statement, SqlError> {
     let (database, table) = table_name(&mut cursor)?;
     let (new_database, new_name) = if cursor.take("AS") { table_name(&mut cursor)? } else { Default::default() };
     cursor.expect("FROM")?;
     let first = quoted(&mut cursor, "a path")?;
     let (backup, place) = if cursor.take("IN") { (first, quoted(&mut cursor, "a path")?) } else { (String::new(), first) };
-    end(&cursor, BackupsCommand::RestoreTable { database, table, new_database, new_name, place, backup })
+    let has_target = backup.is_empty() && cursor.take("AT");
+    let command = BackupsCommand::RestoreTable { database, table, new_database, new_name, place, backup };
+    if has_target { restore_at(cursor, AdminCommand::Backups(command)) } else { end(&cursor, command) }
 }
 
 /// A database, which may be empty, and a table.
@@ -129,13 +134,13 @@ fn database(cursor: &mut Cursor<'_>, next: &[&str]) -> Result<String, SqlError> 
 }
 
 /// `IN 'place'`.
-fn place(cursor: &mut Cursor<'_>) -> Result<String, SqlError> {
+pub(super) fn place(cursor: &mut Cursor<'_>) -> Result<String, SqlError> {
     cursor.expect("IN")?;
     quoted(cursor, "a path")
 }
 
 /// A text in quotes.
-fn quoted(cursor: &mut Cursor<'_>, what: &str) -> Result<String, SqlError> {
+pub(super) fn quoted(cursor: &mut Cursor<'_>, what: &str) -> Result<String, SqlError> {
     let text = match cursor.peek() {
         Some(Token::SingleQuotedString(text) | Token::DoubleQuotedString(text)) if !text.is_empty() => text.clone(),
         _ => return Err(cursor.error(&format!("expected {what} in quotes"))),

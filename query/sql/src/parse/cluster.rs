@@ -312,7 +312,7 @@ pub(super) fn number<N: std::str::FromStr>(cursor: &mut Cursor<'_>) -> Result<N,
 }
 
 /// A number above 0, which stands for a default in commands.
-fn positive<N: std::str::FromStr + Default + PartialEq>(cursor: &mut Cursor<'_>) -> Result<N, SqlError> {
+pub(super) fn positive<N: std::str::FromStr + Default + PartialEq>(cursor: &mut Cursor<'_>) -> Result<N, SqlError> {
     let at = cursor.clone();
     let found = number(cursor)?;
     if found == N::default() { Err(at.error("expected a positive number")) } else { Ok(found) }

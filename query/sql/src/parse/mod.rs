@@ -6,6 +6,7 @@
 mod alter;
 mod alter_columns;
 mod alter_options;
+mod archives;
 mod backups;
 pub(crate) mod change;
 pub(crate) mod clauses;
@@ -111,7 +112,7 @@ pub(crate) fn statement(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<S
         Some(statement) => statement,
         None if pipeline::begins(tokens) => pipeline::statement(tokens, lines),
         None if row_policies::begins(tokens) => row_policies::statement(tokens, lines),
-        None => database_statement(tokens, lines),
+        None => archives::statement(Cursor::new(tokens))?.map_or_else(|| database_statement(tokens, lines), Ok),
     }
 }
 

@@ -68,10 +68,8 @@ impl Statement {
             Statement::Pipeline(statement) => statement.access(),
             Statement::Function(statement) => statement.access(),
             Statement::Accounts(statement) => statement.access(),
-            Statement::Admin(command) | Statement::WithUsers(command) => match command.effect() {
-                Effect::None => Access::Read,
-                Effect::Outside | Effect::Catalog => Access::Admin,
-            },
+            Statement::Admin(command) | Statement::WithUsers(command) => access_of(command.effect()),
+            Statement::Archive(statement) => access_of(statement.effect()),
             Statement::Begin { .. }
             | Statement::BeginIsolated { .. }
             | Statement::Commit
@@ -97,5 +95,12 @@ impl Statement {
             Statement::Copy(_) => false,
             other => other.access() == Access::Read,
         }
+    }
+}
+
+fn access_of(effect: Effect) -> Access {
+    match effect {
+        Effect::None => Access::Read,
+        Effect::Outside | Effect::Catalog => Access::Admin,
     }
 }

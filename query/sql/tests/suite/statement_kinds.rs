@@ -41,7 +41,7 @@ kinds! {
     RowPolicy: Statement::RowPolicy { .. },
     CreateSequence: Statement::CreateSequence { .. },
     DropSequence: Statement::DropSequence { .. },
-    Admin: Statement::Admin { .. } | Statement::WithUsers { .. } | Statement::Kill { .. } | Statement::Accounts { .. },
+    Admin: Statement::Admin { .. } | Statement::WithUsers { .. } | Statement::Kill { .. } | Statement::Accounts { .. } | Statement::Archive(_),
     Recycle: Statement::Recycle { .. },
     Pipeline: Statement::Pipeline { .. } | Statement::SkipPipelineFile { .. },
     Begin: Statement::Begin { .. } | Statement::BeginIsolated { .. },

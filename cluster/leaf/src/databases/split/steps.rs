@@ -100,6 +100,7 @@ impl Databases {
             let folders = children(ordinal).map(|child| folder(&home, child, 0));
             splitters.push((ordinal, Splitter::halving(self.copy(name, ordinal)?.database(), request.partitions, folders)));
         }
+        self.spools.inherit(name, &home.database, number)?;
         self.mark(name, number, Stage::Begun)?;
         let work = Mutex::new(Work { last: Some(SplitStep::Prepare), splitters, built: None });
         Ok(running.entry(name.clone()).or_insert(Arc::new(Attempt { number, target: home.database, work })).clone())

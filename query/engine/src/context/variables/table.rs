@@ -8,6 +8,7 @@ use super::MYSQL_VERSION;
 pub(super) static VARIABLES: &[(&str, &str, Form, Effect)] = &[
     ("adaptive_joins", "ON", Switch, Works),
     ("aggregator_id", "1", Number, Fixed),
+    ("archive_spool_limit", "17179869184", Bytes(0), Global),
     ("auto_increment_increment", "1", Number, Works),
     ("auto_increment_offset", "1", Number, Works),
     ("autocommit", "ON", Switch, Works),
