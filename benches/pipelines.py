@@ -195,23 +195,14 @@ def memory(work: Path, args: argparse.Namespace) -> None:
                 drain(stoa, f"{shape}, Kafka", rows - rows % len(values))
 
 
-def cpu_seconds(stoa: Any) -> float:
-    """User and system time of all nodes."""
-    fields = [
-        Path(f"/proc/{node.process.pid}/stat").read_text().rpartition(")")[2].split()
-        for node in stoa.nodes
-    ]
-    return sum(int(own[11]) + int(own[12]) for own in fields) / os.sysconf("SC_CLK_TCK")
-
-
 def backlog_cost(
     stoa: Any, source: str, clauses: str, rows: int
 ) -> tuple[float, float]:
     """The CPU seconds and the elapsed seconds of loading a topic."""
     stoa.sql(f"CREATE PIPELINE p AS LOAD DATA {source} INTO TABLE t {clauses}")
-    used, began = cpu_seconds(stoa), time.perf_counter()
+    used, began = stoa.cpu_seconds(), time.perf_counter()
     stoa.sql("START PIPELINE p FOREGROUND")
-    cost = cpu_seconds(stoa) - used, time.perf_counter() - began
+    cost = stoa.cpu_seconds() - used, time.perf_counter() - began
     assert stoa.sql("SELECT count(*), sum(id) FROM t") == [
         (rows, rows * (rows - 1) // 2)
     ]

@@ -276,13 +276,23 @@ def materialized_views(browser: Browser, url: str, query: str, shots: Path | Non
     views(browser, url, ["views"], shots)
 
 
+def archive(browser: Browser, url: str, query: str, shots: Path | None) -> None:
+    """The Archive view shows the lag and the restorable times."""
+    page = open_page(browser, query)
+    run(page, "ALTER DATABASE SET ARCHIVE TO 'archive' KEEP 2 DAYS")
+    page.click("nav >> text=Archive")
+    expect(page.locator("tr", has_text="2 days")).to_contain_text(re.compile(r"current.* s\d{4}-"), timeout=30_000)
+    page.close()
+    views(browser, url, ["archive"], shots)
+
+
 def demo(browser: Browser, stoa: str, shots: Path | None) -> None:
     """`stoa demo` prints working links, and leaves no files."""
     with tempfile.TemporaryDirectory() as folder:
         server = subprocess.Popen([stoa, "demo", "--http", "127.0.0.1:0"], stdout=subprocess.PIPE, text=True, env=os.environ | {"TMPDIR": folder})
         try:
             query = next(line.strip() for line in server.stdout or () if "#/sql/" in line)
-            for check in (pipelines, materialized_views):
+            for check in (pipelines, materialized_views, archive):
                 check(browser, query.partition("#")[0], query, shots)
         finally:
             server.terminate()

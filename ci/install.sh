@@ -94,8 +94,12 @@ install_deny() {
         cargo install --locked --root "$tools/deny" cargo-deny@0.19.0
 }
 
+have_seaweedfs() { [ -x "$tools/seaweedfs/bin/weed" ] || conda_install "$tools/seaweedfs" seaweedfs=4.18; }
+
+install_archive() { have_seaweedfs && pip_install "$tools/archive" pytest==9.2.0 PyMySQL==1.2.4 cryptography boto3==1.45.11; }
+
 install_pipelines() {
-    have_kafka_tools && have openssl openssl && { [ -x "$tools/seaweedfs/bin/weed" ] || conda_install "$tools/seaweedfs" seaweedfs=4.18; } &&
+    have_kafka_tools && have openssl openssl && have_seaweedfs &&
         have javac default-jdk-headless && have mvn maven && have_postgresql &&
         pip_install "$tools/pipelines" pytest==9.2.0 PyMySQL==1.2.4 cryptography pyarrow boto3==1.45.11 'confluent-kafka[avro,schemaregistry]==2.16.2' &&
         "$tools/pipelines/bin/python" -B ci/pipelines/tests/apache_kafka.py &&

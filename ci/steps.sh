@@ -131,6 +131,11 @@ step_pipelines() (
     STOA="$work/stoa-kafka" "$tools/pipelines/bin/pytest" --quiet -p no:cacheprovider --basetemp "$work/pipelines" ci/pipelines/tests
 )
 
+step_archive() {
+    STOA="$stoa" WEED="$tools/seaweedfs/bin/weed" PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=ci/pipelines/tests \
+        "$tools/archive/bin/pytest" --quiet -p no:cacheprovider --basetemp "$work/archive" ci/archive/tests
+}
+
 step_views() {
     STOA="$stoa" PYTHONDONTWRITEBYTECODE=1 "$tools/views/bin/pytest" --quiet -p no:cacheprovider --basetemp "$work/views" ci/views/tests
 }

@@ -7,17 +7,20 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 from harness import HOST
 
+HEADERS = ("ETag", "Content-Range", "Content-Length", "Last-Modified")
+
 
 class Handler(BaseHTTPRequestHandler):
     def forward(self):
         """The status, headers and body of the store's response."""
         with closing(http.client.HTTPConnection(HOST, self.server.store.port, timeout=60)) as upstream:
-            upstream.request("GET", self.path, headers=dict(self.headers))
+            upstream.request(self.command, self.path, self.body or None, dict(self.headers))
             response = upstream.getresponse()
-            headers = {name: response.headers[name] for name in ("ETag", "Content-Range", "Content-Length") if name in response.headers}
+            headers = {name: response.headers[name] for name in HEADERS if name in response.headers}
             return response.status, headers, response.read()
 
     def do_GET(self):
+        self.body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         self.server.requests.append(self)
         with suppress(ConnectionError):
             status, headers, body = self.server.respond(self)
@@ -26,6 +29,9 @@ class Handler(BaseHTTPRequestHandler):
                 self.send_header(name, value)
             self.end_headers()
             self.wfile.write(body)
+        self.body = b""
+
+    do_HEAD = do_PUT = do_POST = do_DELETE = do_GET
 
     def log_message(self, *_):
         pass

@@ -4,6 +4,7 @@ mod accounts;
 mod adaptive_joins;
 mod admin;
 mod alter;
+mod archive;
 mod assignment;
 mod backup;
 mod backup_location;

@@ -90,6 +90,10 @@ impl World {
         let (coordinator, now) = (self.pick(&COORDINATORS), self.time.now());
         let Some(id) = self.route(coordinator, partition) else { return false };
         let power_loss = (self.faulty && self.chance(0.02)).then(|| self.leaves[&id].disk.clone());
+        if let Some(archive) = &mut self.archive {
+            let clock = &self.leaves[&id].clock;
+            clock.exchange(archive.before(operation, clock.exchange(0)));
+        }
         let copy = self.leaf(id).copies.get_mut(&partition);
         if !copy.is_some_and(|copy| copy.serves(now) && copy.start(operation, power_loss)) {
             return false;
@@ -108,8 +112,10 @@ impl World {
     /// Acknowledges the commits that have finished on a leaf.
     pub fn collect_commits(&mut self, id: NodeId) {
         let (clients, events) = (&mut self.clients, &mut self.events);
-        for (&partition, copy) in &mut self.leaves.get_mut(&id).unwrap().copies {
+        let leaf = self.leaves.get_mut(&id).unwrap();
+        for (&partition, copy) in &mut leaf.copies {
             let Some((operation, commit)) = copy.finished() else { continue };
+            self.archive.iter_mut().for_each(|archive| archive.after((operation, commit), partition, leaf.clock.exchange(0)));
             events.trace.push(format!("{:.2?} {operation:?} on partition {partition} of {id:?}: {commit:?}", self.time.now()));
             match operation {
                 Operation::Insert { write } | Operation::Resolve { write, commit: Some(_) } => {
@@ -144,7 +150,7 @@ impl World {
                     clients.phases.push_back((partition, Operation::Confirm { write, decider, commit }));
                 }
                 Operation::Confirm { write, decider, .. } => clients.phases.push_back((decider, Operation::Forget { write })),
-                Operation::Flush | Operation::Resolve { .. } | Operation::Forget { .. } => {}
+                Operation::Flush | Operation::Resolve { .. } | Operation::Forget { .. } | Operation::Cut { .. } => {}
             }
         }
     }

@@ -33,6 +33,9 @@ pub enum Event {
     RestartedRead,
     AbortedSplit,
     Split,
+    ArchiveHead,
+    ArchiveGap,
+    ArchiveRestore,
 }
 
 /// A sample of seeds must have each of these.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use stoa_catalog::NodeId;
 use stoa_columnstore::disk::Disk;
-use stoa_columnstore::internal::Journal;
+use stoa_columnstore::internal::{ArchivedLog, Journal};
 use stoa_columnstore::{Database, Fence, Integrity, Options, Result, Splitter};
 use stoa_leaf::{Lineage, Promises, ReadClock, is_lost, report_lost};
 use stoa_rpc::replication::{CopyOrder, Identity, Orders, Report, Roster};
@@ -59,7 +59,9 @@ pub struct Leaf {
     pub copies: BTreeMap<u32, Copy>,
     pub clock: ReadClock,
     pub options: Options,
-    incarnation: u64,
+    pub incarnation: u64,
+    /// Whether its copies keep their logs for an archive.
+    pub spools: bool,
     open_copies: OpenCopies,
 }
 
@@ -89,6 +91,7 @@ impl Leaf {
                 ..Options::default()
             },
             incarnation: 0,
+            spools: false,
             open_copies,
         }
     }
@@ -98,6 +101,9 @@ impl Leaf {
         let open = || Database::open_on(self.disk.clone(), &root, self.options.clone(), Box::new(()));
         let database = self.process.journal.as_ref().map_or_else(open, |journal| journal.attach(&root, open))?;
         self.disk.sync_folder(Path::new(ROOT)).unwrap();
+        if self.spools {
+            ArchivedLog(database.clone()).begin()?;
+        }
         self.open_copies.lock().insert((self.id, partition), Arc::downgrade(&database));
         Ok(database)
     }
@@ -155,7 +161,7 @@ impl Leaf {
         if std::mem::replace(&mut self.process.up, true) {
             return errors;
         }
-        let clock = Arc::new(time.new_clock());
+        let clock = Arc::new(time.drifting_clock(if self.spools { self.id.0 % 2 * 20 } else { 0 }));
         (self.clock, self.options.clock) = (ReadClock::new(clock.clone()), Some(clock));
         self.incarnation += 1;
         self.process.journal = Some(Journal::open(self.disk.clone(), Path::new(ROOT)).unwrap());

@@ -6,6 +6,7 @@
 //!
 //! `STOA_SIMULATION_SEEDS` is the number of seeds, and `STOA_SIMULATION_SEED` the first one. A run of one seed prints its trace.
 
+mod archive;
 mod clients;
 mod commits;
 mod copy;
@@ -29,6 +30,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use rayon::prelude::*;
 
+use archive::Archive;
 use events::{Event, Events, REQUIRED};
 use world::World;
 
@@ -40,8 +42,8 @@ fn number(name: &str, default: u64) -> u64 {
 }
 
 /// The events of a seed, and why it failed.
-fn run(seed: u64, redundancy: u8) -> (Events, Option<String>) {
-    let mut world = World::new(seed, redundancy);
+fn run(seed: u64, redundancy: u8, archive: Option<Archive>) -> (Events, Option<String>) {
+    let mut world = World::new(seed, redundancy, archive);
     let phases = || {
         if redundancy == 3 {
             world.run_with_three_copies(seed);
@@ -61,22 +63,34 @@ fn run(seed: u64, redundancy: u8) -> (Events, Option<String>) {
 
 #[test]
 fn no_write_is_lost_and_no_read_is_stale_or_torn() {
-    run_seeds(2, SAMPLE, &REQUIRED);
+    run_seeds(2, false, SAMPLE, &REQUIRED);
+}
+
+#[test]
+fn every_time_of_an_archive_has_whole_transactions_and_all_earlier_commits() {
+    run_seeds(2, true, SAMPLE / 3, &[Event::ArchiveHead, Event::ArchiveRestore, Event::Promotion, Event::PowerLoss]);
+}
+
+/// A commit timestamp precedes the record of its decision, so it alone does not order the resolutions.
+#[test]
+fn an_archive_tears_transactions_unless_resolutions_get_the_clock_of_their_decider() {
+    let mut failures = (1..=SAMPLE).filter_map(|seed| run(seed, 2, Some(Archive::new(seed, false))).1);
+    assert!(failures.next().unwrap().contains("the archive tore write"));
 }
 
 #[test]
 fn three_copies_survive_the_loss_of_any_two_leaves() {
-    run_seeds(3, three_copies::PAIRS, &[Event::FetchedTail]);
+    run_seeds(3, false, three_copies::PAIRS, &[Event::FetchedTail]);
 }
 
 /// In this seed all leaves and a coordinator restart between a decision and its resolution.
 #[test]
 fn a_commit_is_whole_after_the_clocks_restart() {
-    assert_eq!(run(175, 2).1, None);
+    assert_eq!(run(175, 2, None).1, None);
 }
 
 /// Runs `sample` seeds by default, in which the `required` events must occur.
-fn run_seeds(redundancy: u8, sample: u64, required: &[Event]) {
+fn run_seeds(redundancy: u8, is_archived: bool, sample: u64, required: &[Event]) {
     let (first, count) = (number("STOA_SIMULATION_SEED", 1), number("STOA_SIMULATION_SEEDS", sample));
     let summarize = |(events, failure): (Events, Option<String>)| {
         if count == 1 {
@@ -86,8 +100,13 @@ fn run_seeds(redundancy: u8, sample: u64, required: &[Event]) {
     };
     // Not the global pool, which storage needs while a seed waits for it.
     let pool = rayon::ThreadPoolBuilder::new().build().unwrap();
-    let runs: Vec<_> =
-        pool.install(|| (first..first + count).into_par_iter().map(|seed| run(seed, redundancy)).map(summarize).collect());
+    let runs: Vec<_> = pool.install(|| {
+        (first..first + count)
+            .into_par_iter()
+            .map(|seed| run(seed, redundancy, is_archived.then(|| Archive::new(seed, true))))
+            .map(summarize)
+            .collect()
+    });
     let mut totals: BTreeMap<Event, u64> = required.iter().map(|event| (*event, 0)).collect();
     for (event, times) in runs.iter().flat_map(|(counts, _)| counts) {
         *totals.entry(*event).or_default() += times;
@@ -100,5 +119,5 @@ fn run_seeds(redundancy: u8, sample: u64, required: &[Event]) {
 
 #[test]
 fn a_seed_repeats_its_run() {
-    assert_eq!(run(1, 2).0.trace, run(1, 2).0.trace);
+    assert_eq!(run(1, 2, None).0.trace, run(1, 2, None).0.trace);
 }

@@ -31,6 +31,7 @@ impl World {
             self.restart_all();
         }
         self.recover();
+        self.check_archive();
         self.split();
     }
 

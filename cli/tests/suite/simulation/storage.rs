@@ -9,6 +9,7 @@ use arrow::datatypes::{DataType, Int64Type};
 use parking_lot::Mutex;
 use stoa_catalog::NodeId;
 use stoa_columnstore::disk::Disk;
+use stoa_columnstore::internal::ArchivedLog;
 use stoa_columnstore::{BitmapIndex, ColumnDef, Database, FileFingerprint, LogRecord, Position, RepairSource, Result};
 use stoa_columnstore::{RowNames, Snapshot, TableDef, Transaction};
 use stoa_rpc::{Failure, FailureKind};
@@ -35,6 +36,7 @@ pub enum Operation {
     ResolveLazily { write: u64, decider: u32, commit: u64 },
     Confirm { write: u64, decider: u32, commit: u64 },
     Forget { write: u64 },
+    Cut { time: u64 },
 }
 
 impl Operation {
@@ -42,7 +44,7 @@ impl Operation {
     pub fn is_ready(self, database: &Database) -> bool {
         let in_doubt = database.in_doubt();
         match self {
-            Operation::AskOutcome { .. } | Operation::Forget { .. } => true,
+            Operation::AskOutcome { .. } | Operation::Forget { .. } | Operation::Cut { .. } => true,
             Operation::Resolve { write, .. } | Operation::ResolveLazily { write, .. } | Operation::Confirm { write, .. } => {
                 in_doubt.iter().all(|(other, _)| *other == write)
             }
@@ -61,6 +63,9 @@ impl Operation {
             Operation::AskOutcome { write, .. } => database.outcome(write),
             Operation::ResolveLazily { write, commit, .. } => database.resolve_lazily(write, Some(commit)).map(|()| None),
             Operation::Confirm { write, commit, .. } => database.resolve(write, Some(commit)).map(|()| None),
+            Operation::Cut { time } => {
+                ArchivedLog(database.clone()).cut(time).and_then(|_| ArchivedLog(database.clone()).store_clock()).map(|()| None)
+            }
             Operation::Forget { write } => database.forget(&[write]).map(|()| None),
             Operation::Resolve { write, commit } => database.resolve(write, commit).map(|()| None),
         }

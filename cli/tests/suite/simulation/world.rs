@@ -13,6 +13,7 @@ use stoa_catalog::{Catalog, Command, FeatureLevel, NodeId, Partition};
 use stoa_columnstore::Clock;
 use stoa_rpc::replication::NodeInfo;
 
+use super::archive::Archive;
 use super::clients::{Clients, Coordinator};
 use super::events::{Event, Events};
 use super::leader::Leader;
@@ -41,8 +42,13 @@ impl Time {
 
     /// The logical clock of a process that starts now.
     pub fn new_clock(&self) -> Clock {
-        let (micros, start) = (self.0.clone(), self.0.load(Ordering::Relaxed));
-        Clock::with_source(move || micros.load(Ordering::Relaxed) - start)
+        self.drifting_clock(0)
+    }
+
+    /// The same, but it gains some microseconds with each reading.
+    pub fn drifting_clock(&self, gain: u64) -> Clock {
+        let (micros, start, gained) = (self.0.clone(), self.0.load(Ordering::Relaxed), AtomicU64::new(0));
+        Clock::with_source(move || micros.load(Ordering::Relaxed) - start + gained.fetch_add(gain, Ordering::Relaxed))
     }
 }
 
@@ -66,6 +72,7 @@ pub struct World {
     /// A split has committed, so `catalog` is outdated and no longer changes.
     pub is_split: bool,
     pub events: Events,
+    pub archive: Option<Archive>,
     last_unique: u64,
 }
 
@@ -85,7 +92,7 @@ fn new_catalog(placement: PlacementKind, redundancy: u8) -> Catalog {
 
 impl World {
     /// A cluster with an availability group for each copy.
-    pub fn new(seed: u64, redundancy: u8) -> World {
+    pub fn new(seed: u64, redundancy: u8, archive: Option<Archive>) -> World {
         let catalog =
             new_catalog(if seed.is_multiple_of(2) { PlacementKind::LoadBalanced } else { PlacementKind::Paired }, redundancy);
         let (time, open) = (Time::default(), OpenCopies::default());
@@ -104,9 +111,11 @@ impl World {
             is_split: false,
             events: Events::default(),
             last_unique: 0,
+            archive,
             catalog,
             time,
         };
+        world.leaves.values_mut().for_each(|leaf| leaf.spools = world.archive.is_some());
         LEAVES.into_iter().for_each(|id| world.start(id));
         for ordinal in 0..PARTITIONS {
             world.leaf(world.partition(ordinal).copies.master.unwrap()).made(ordinal);
@@ -146,6 +155,7 @@ impl World {
         for _ in 0..self.random.random_range(0..5 + self.messages.len() / 16) {
             self.deliver();
         }
+        self.step_archive();
         let leaf = self.pick(&LEAVES);
         match self.random.random_range(0..100) {
             0..22 => self.heartbeat(leaf),
