@@ -77,8 +77,7 @@ pub const MANIFEST: &str = "manifest";
 /// The file that makes a backup of a cluster whole.
 pub const CLUSTER: &str = "cluster";
 /// The manifest of the REFERENCE tables in a backup of a cluster.
-#[doc(hidden)]
-pub const REFERENCE_FILE: &str = "reference";
+const REFERENCE_FILE: &str = "reference";
 /// The file that a backup begins with; by it the nodes of a cluster know that they see the same place.
 pub const BEGUN: &str = "begun";
 

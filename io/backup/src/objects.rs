@@ -100,10 +100,22 @@ impl Place<'_> {
         })
     }
 
+    /// Writes small objects concurrently.
+    pub(crate) fn put_all(&self, objects: Vec<(Path, Vec<u8>)>) -> Result<()> {
+        let sealed = objects.into_iter().map(|(path, bytes)| self.sealed(&path, bytes).map(|bytes| (path, bytes)));
+        let all = futures_util::stream::iter(sealed.collect::<Result<Vec<_>>>()?);
+        let puts = all.map(async |(path, bytes)| self.client.store.put(&path, bytes.into()).await.map(drop));
+        self.run(puts.buffer_unordered(SMALL_AT_ONCE).try_collect())
+    }
+
+    fn sealed(&self, path: &Path, bytes: Vec<u8>) -> Result<Vec<u8>> {
+        let sealed = self.key_of(path)?.map(|key| key.seal(0, &bytes)).transpose().map_err(|why| self.failed(why))?;
+        Ok(sealed.unwrap_or(bytes))
+    }
+
     /// Writes an object unless it exists. Returns whether it did; a repeated request finds its own object.
     pub(crate) fn create(&self, path: &Path, bytes: Vec<u8>) -> Result<bool> {
-        let sealed = self.key_of(path)?.map(|key| key.seal(0, &bytes)).transpose().map_err(|why| self.failed(why))?;
-        self.create_stored(path, sealed.unwrap_or(bytes))
+        self.create_stored(path, self.sealed(path, bytes)?)
     }
 
     fn create_stored(&self, path: &Path, bytes: Vec<u8>) -> Result<bool> {

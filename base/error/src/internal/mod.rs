@@ -11,6 +11,15 @@ use std::fmt;
 pub use detail::{ErrorDetail, Part, Place, Problem, Row};
 pub use mention::{Clause, Mention, Object, Role};
 
+/// Ends the message of an error after which an archive cannot be continued.
+pub const NEW_TIMELINE: &str = "run SET ARCHIVE TO again to start a new archive";
+
+/// Whether a message is that of such an error.
+#[must_use]
+pub fn ends_timeline(message: &str) -> bool {
+    message.ends_with(NEW_TIMELINE)
+}
+
 /// One node has refused another because of its identity or its release.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Refusal<'a> {

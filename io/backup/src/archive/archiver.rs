@@ -10,7 +10,6 @@ use parking_lot::{Condvar, Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use stoa_error::{Failure, FailureKind};
 
-use super::NEW_TIMELINE;
 use super::head::Window;
 use super::point::{Point, shown_time};
 use super::writer::{Demand, Source, Writer};
@@ -166,7 +165,14 @@ impl Archiver {
     #[must_use]
     pub fn is_ended(&self) -> bool {
         self.is_closed()
-            || self.shared.state.lock().ended.1.as_ref().is_err_and(|failure| failure.message.ends_with(NEW_TIMELINE))
+            || self
+                .shared
+                .state
+                .lock()
+                .ended
+                .1
+                .as_ref()
+                .is_err_and(|failure| stoa_error::internal::ends_timeline(&failure.message))
     }
 
     /// Asks for a round that begins from now on, and returns its number.

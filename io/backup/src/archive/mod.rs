@@ -46,8 +46,6 @@ pub(crate) const GUARD: &str = "000000000000000-archive";
 
 /// Has an empty object for each segment of an archive that a check has found damaged.
 pub(crate) const DAMAGED: &str = "damaged";
-/// Ends the message of a failure from which a timeline cannot recover.
-const NEW_TIMELINE: &str = "run SET ARCHIVE TO again to start a new archive";
 
 pub(crate) fn random() -> u64 {
     RandomState::new().hash_one(0)

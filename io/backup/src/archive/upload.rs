@@ -7,14 +7,18 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use stoa_columnstore::internal::{AddedSegment, ArchivedLog, ArchivedRecord, Continuity};
 use stoa_columnstore::{BackupSource, FileFingerprint, Position, VerifiedFile};
+use stoa_error::internal::NEW_TIMELINE;
 
 use super::head::{Chain, Chunk, LogSpan, Stream};
 use super::timeline::Timeline;
-use super::{DAMAGED, NEW_TIMELINE, compress, encode};
+use super::{DAMAGED, compress, encode};
+use crate::objects::SMALL_AT_ONCE;
 use crate::{BEGUN, Error, Place, Result};
 
 /// Bytes of records in a chunk, and of chunks in an object, beyond which the next one begins.
 const CHUNK_BYTES: usize = 4 << 20;
+/// Segments up to this size are uploaded several at a time. One by one, the latency of a store could keep them from ever catching up.
+const SMALL_SEGMENT: usize = 1 << 20;
 /// A chain gets a new base after so many heads, which bounds the requests of a restore.
 const CHAIN_HEADS: u64 = 720;
 /// It also does after so many bytes of records, or after [`BASE_RATIO`] times the bytes of its base if that is more.
@@ -213,17 +217,29 @@ impl Uploader<'_> {
             place.wait_for_removals(&self.timeline.path(&announcement))?;
             (lengths, damaged) = (place.lengths(&paths)?, place.list(DAMAGED)?);
         }
+        let (mut small, mut marks) = (Vec::new(), Vec::new());
         for ((name, file), length) in files.iter().zip(lengths) {
             if (place.cancelled)() {
                 return Err(Error::Cancelled);
             }
             let mark = damaged.iter().map(|mark| &mark.location).find(|mark| mark.filename() == Some(name));
-            if mark.is_some() || length.is_none() || length != FileFingerprint::of_backup_name(name).map(|file| file.length) {
-                let Some(file) = open(file)? else { return Ok(false) };
-                place.copy_segment(name, &file)?;
-                place.delete_all(&Vec::from_iter(mark.cloned()))?;
+            if mark.is_none() && length.is_some() && length == FileFingerprint::of_backup_name(name).map(|file| file.length) {
+                continue;
             }
+            let Some(file) = open(file)? else { return Ok(false) };
+            if file.bytes().len() > SMALL_SEGMENT {
+                place.copy_segment(name, &file)?;
+            } else {
+                small.push((place.path(&["segments", name]), file.bytes().to_vec()));
+                file.confirm()?;
+            }
+            if small.len() == SMALL_AT_ONCE {
+                place.put_all(std::mem::take(&mut small))?;
+            }
+            marks.extend(mark.cloned());
         }
+        place.put_all(small)?;
+        place.delete_all(&marks)?;
         Ok(true)
     }
 }

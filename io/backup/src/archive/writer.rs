@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use stoa_error::internal::NEW_TIMELINE;
 use stoa_error::{Failure, FailureKind};
 
 use super::clock::{Anchor, ClockSteps};
@@ -9,7 +10,7 @@ use super::head::{Head, Layout, Stream, VERSION};
 use super::schema::SchemaHistory;
 use super::timeline::Timeline;
 use super::upload::Assignment;
-use super::{NEW_TIMELINE, encode, random};
+use super::{encode, random};
 use crate::{Error, Place};
 
 /// An idle database writes heads at twice the last interval, up to this one.
