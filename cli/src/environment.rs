@@ -50,7 +50,7 @@ pub enum Takes {
 }
 
 /// Variables that are not options, including those of tests. docs/administration/configuration.md has them from here.
-pub const VARIABLES: [Variable; 38] = [
+pub const VARIABLES: [Variable; 37] = [
     production("STOA_ISA", Takes::Level, "detected", "Highest SIMD instruction set to use"),
     production(
         "STOA_DURABILITY",
@@ -70,7 +70,6 @@ pub const VARIABLES: [Variable; 38] = [
     production("STOA_MERGE_REST", Takes::Ratio, "1", "Pause after a background merge, as a multiple of its duration"),
     production("STOA_RECLAIM_SECONDS", Takes::Count, "86400", "Age at which a segment with any deleted row is rewritten"),
     production("STOA_CHECKPOINT_BYTES", Takes::Count, "268435456", "Write-ahead log size that triggers a checkpoint, in bytes"),
-    production("STOA_BACKUP_KEY_FILE", Takes::Path, "none", "File with the key that encrypts backups and archives"),
     production("STOA_HISTORY", Takes::Path, "~/.stoa_history", "History file of the SQL shell"),
     test("STOA_FSYNC", Takes::Switch, "1", "0 disables fsync; a machine crash can then lose commits"),
     test("STOA_EAGER_MAINTENANCE", Takes::Switch, "0", "Flush, merge and checkpoint after every commit; shred all JSON"),
@@ -103,6 +102,7 @@ pub const VARIABLES: [Variable; 38] = [
 
 /// Continues [`VARIABLES`], whose length is part of the Rust API.
 const MORE_VARIABLES: &[Variable] = &[
+    production("STOA_BACKUP_KEY_FILE", Takes::Path, "none", "File with the key that encrypts backups and archives"),
     production("STOA_PAGER", Takes::Text, "PAGER, or less -FRSX", "Pager of the SQL shell; empty turns it off"),
     production(
         "STOA_MAPPED_FILES",

@@ -48,10 +48,5 @@ pub(crate) use crate::embedded::backups::administer as backups;
 
 #[cfg(not(feature = "backup"))]
 pub(crate) fn backups(_: &Embedded, _: &AdminCommand, _: Option<&dyn Store>, _: &Progress, _: &CancelToken) -> Result<Outcome> {
-    Err(no_backups())
-}
-
-#[cfg(not(feature = "backup"))]
-pub(crate) fn no_backups() -> Error {
-    Error::Invalid("this build has no backup support".into())
+    Err(Error::no_backups())
 }

@@ -81,6 +81,11 @@ impl From<stoa_backup::Error> for Error {
 }
 
 impl Error {
+    #[cfg(not(feature = "backup"))]
+    pub(crate) fn no_backups() -> Error {
+        Error::Invalid("this build has no backup support".into())
+    }
+
     /// The same may succeed later.
     pub fn retryable(message: impl Into<String>) -> Error {
         Error::Node(Failure::new(FailureKind::Retryable, message))

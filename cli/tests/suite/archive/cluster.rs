@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use stoa_testing::wait_until;
+use stoa_testing::{let_time_pass, wait_until};
 
 use super::{Site, now_and};
 use crate::binary::files;
@@ -16,9 +16,9 @@ const SCHEMA: &str =
 
 /// The present, further from the commits around it than the clocks of a cluster may differ.
 fn moment() -> String {
-    std::thread::sleep(Duration::from_millis(150));
+    let_time_pass("commits have their own times", Duration::from_millis(150));
     let now = now_and(0);
-    std::thread::sleep(Duration::from_millis(150));
+    let_time_pass("commits have their own times", Duration::from_millis(150));
     format!("TIME '{now}'")
 }
 

@@ -4,7 +4,7 @@ use std::fs;
 use std::process::Command;
 use std::time::Duration;
 
-use stoa_testing::{satisfies, wait_until};
+use stoa_testing::{let_time_pass, satisfies, wait_until};
 
 use super::{Site, now_and, objects};
 use crate::binary::files;
@@ -16,9 +16,9 @@ const ROWS: &str = "SELECT * FROM t ORDER BY id";
 
 /// The present, well apart from the commits around it.
 fn moment(shift: i64) -> String {
-    std::thread::sleep(Duration::from_millis(5));
+    let_time_pass("commits have their own times", Duration::from_millis(5));
     let now = now_and(shift);
-    std::thread::sleep(Duration::from_millis(5));
+    let_time_pass("commits have their own times", Duration::from_millis(5));
     format!("TIME '{now}'")
 }
 
@@ -96,7 +96,7 @@ fn a_step_of_the_wall_clock_never_selects_another_state() {
     let count = |target: &str| site.restored(target, "SELECT count(*) FROM t");
     (1..).zip(&moments).for_each(|(rows, target)| assert_eq!(count(target), Ok(rows.to_string())));
     let twice = moment(0);
-    std::thread::sleep(Duration::from_millis(1500));
+    let_time_pass("commits have their own times", Duration::from_millis(1500));
     clock.shift_clock(-2000);
     wait_until("the clock shows a time again", || {
         site.ok("data", "CREATE MILESTONE 'again'; DROP MILESTONE 'again'");
