@@ -73,7 +73,7 @@ impl Head {
             return;
         }
         self.last_eager = self.catalog.sequence;
-        if !changes.iter().all(is_of_rows) {
+        if !changes.iter().all(|change| is_of_rows(change) && !moves_mirror(&before, change)) {
             self.must_sync = self.catalog.sequence;
         }
         self.writes.note(&before, changes, self.catalog.sequence);
@@ -84,6 +84,12 @@ impl Head {
 /// itself.
 fn is_of_rows(change: &Change) -> bool {
     matches!(change, Change::Insert { .. } | Change::Delete { .. })
+}
+
+/// The source of a mirror discards its log up to the committed cursor, so that commit must survive a power failure.
+fn moves_mirror(catalog: &Catalog, change: &Change) -> bool {
+    let Change::Insert { table, .. } = change else { return false };
+    catalog.table_of(*table).and_then(|table| table.def.pipeline()).is_some_and(crate::PipelineDef::is_mirror)
 }
 
 /// Whether a change depends on no new file, so that a journal may replay it even into a directory that was rolled back.

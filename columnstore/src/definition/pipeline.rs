@@ -53,9 +53,9 @@ pub struct PipelineDef {
     pub zone: String,
     /// The settings that `sql` omits.
     pub secrets: BTreeMap<String, String>,
-    /// The name of the table that it loads, in the same database.
+    /// The name of the table that it loads, in the same database. It is empty for a mirror.
     pub target: String,
-    /// The columns that a statement without a field list stood for at creation.
+    /// The columns that a statement without a field list stood for at creation. For a mirror, the names of its tables.
     pub columns: Vec<String>,
     /// Who created it.
     pub definer: Definer,
@@ -73,7 +73,38 @@ impl fmt::Debug for PipelineDef {
     }
 }
 
+/// Marks the ID of a mirror that was restored. IDs are times, which do not have this bit.
+const RESTORED_MIRROR: u64 = 1 << 63;
+
 impl PipelineDef {
+    /// Whether it follows the tables of another database.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_mirror(&self) -> bool {
+        self.target.is_empty()
+    }
+
+    /// The tables that it writes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn targets(&self) -> &[String] {
+        if self.is_mirror() { &self.columns } else { std::slice::from_ref(&self.target) }
+    }
+
+    /// Whether it is the copy of a mirror from a backup. The replication slot belongs to the original.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_restored_mirror(&self) -> bool {
+        self.is_mirror() && self.id & RESTORED_MIRROR != 0
+    }
+
+    /// The name of a mirror's replication slot.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn slot(&self) -> String {
+        format!("stoa_{:016x}", self.id & !RESTORED_MIRROR)
+    }
+
     pub(super) fn write(&self, mut to: pipeline::Builder<'_>) {
         to.set_id(self.id);
         to.set_sql(&self.sql);
@@ -137,6 +168,9 @@ impl TableDef {
     pub fn restored(mut self) -> TableDef {
         if let Some(pipeline) = &mut self.layout.pipeline {
             pipeline.state = PipelineState::Stopped;
+            if pipeline.is_mirror() {
+                pipeline.id |= RESTORED_MIRROR;
+            }
         }
         self.with_paused_ttl(Ttl::RESTORED)
     }

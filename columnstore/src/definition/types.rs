@@ -145,6 +145,7 @@ impl TableDef {
             || super::global_keys::has_global_keys(self)
             || matches!(self.kind(), super::kind::TableKind::GlobalKey | super::kind::TableKind::IngestKeys)
             || !self.row_policies().is_empty()
+            || self.pipeline().is_some_and(super::pipeline::PipelineDef::is_mirror)
             || self.collation().is_some_and(|collation| collation.version() == 2)
             || declared.chain(computed).chain(checks).any(stoa_types::Collation::is_version_2_in)
     }

@@ -4,6 +4,7 @@
 //! run. A failure prints its seed and the last steps. A seed does the same again, but for the order in which threads come.
 
 mod disk;
+mod mirrors;
 mod run;
 mod state;
 mod steps;
