@@ -24,6 +24,8 @@ fn main() -> ExitCode {
     let (cli, further) = Cli::read_with_defaults(command, arguments).unwrap_or_else(|error| error.exit());
     #[cfg(feature = "kafka")]
     stoa_kafka::register();
+    #[cfg(feature = "postgres")]
+    stoa_postgres::register();
     let server_limit = match &cli.command {
         #[cfg(feature = "cluster")]
         Command::Serve(args) => args.engine.memory_limit,

@@ -8,3 +8,8 @@ pub use crate::slice::{FileSlice, Report, Slice, SliceProgress};
 pub use crate::source::kafka::fetch::*;
 pub use crate::source::tracking::*;
 pub use crate::task::{StreamSpec, Task};
+
+/// The source of a mirror.
+pub mod mirror {
+    pub use crate::source::mirror::*;
+}

@@ -25,6 +25,7 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("io/backup", &["error", "columnstore"]),
     ("io/ingest", &["json", "schema", "error", "scheduler", "columnstore", "plan", "functions", "files", "exec", "backup"]),
     ("io/kafka", &["ingest"]),
+    ("io/postgres", &["ingest"]),
     ("cluster/catalog", &["schema", "error", "admin", "replication", "columnstore", "plan"]),
     (
         "query/engine",
@@ -82,6 +83,7 @@ const ALL: &[&str] = &[
     "exec",
     "ingest",
     "kafka",
+    "postgres",
     "catalog",
     "engine",
     "rpc",

@@ -12,6 +12,7 @@ mod memory;
 mod notices;
 mod parquet;
 mod part;
+pub(crate) mod postgres;
 mod sink;
 #[cfg(test)]
 mod tests;

@@ -1,4 +1,4 @@
-//! The operator's allow-list: the folders, buckets, brokers and URLs that pipelines may read.
+//! The operator's allow-list: the folders, buckets, brokers, databases and URLs that pipelines may read.
 
 use std::fmt;
 use std::path::{Component, Path, PathBuf};
@@ -11,9 +11,11 @@ use url::Url;
 use crate::{Error, Result};
 
 const KAFKA_PORT: u16 = 9092;
+pub(super) const POSTGRES_PORT: u16 = 5432;
 const ANY_BROKER: &str = "kafka://*.";
 const WILDCARDS: &str = "wildcards are not supported, except in kafka://*.DOMAIN:PORT: an entry covers everything below it";
-const FORMS: &str = "expected kafka://HOST:PORT[/TOPIC], s3://BUCKET[/PREFIX] or http(s)://HOST[:PORT][/PATH]";
+const FORMS: &str =
+    "expected kafka://HOST:PORT[/TOPIC], postgres://HOST:PORT[/DATABASE], s3://BUCKET[/PREFIX] or http(s)://HOST[:PORT][/PATH]";
 
 /// An entry of `--pipeline-sources`. It covers its path and everything below it. Host names are compared, never resolved.
 /// In `kafka://*.domain:port`, the asterisk stands for one or more labels.
@@ -61,7 +63,7 @@ impl FromStr for AllowedSource {
             return Ok(AllowedSource { origin: format!("s3://{bucket}"), path: prefix.trim_end_matches('/').to_owned() });
         }
         let url = Url::parse(text).map_err(|_| FORMS)?;
-        let (scheme @ ("kafka" | "http" | "https"), Some(host)) = (url.scheme(), url.host_str()) else {
+        let (scheme @ ("kafka" | "postgres" | "http" | "https"), Some(host)) = (url.scheme(), url.host_str()) else {
             return Err(FORMS.into());
         };
         if !url.username().is_empty() || url.password().is_some() || url.query().is_some() || url.fragment().is_some() {
@@ -74,7 +76,8 @@ impl FromStr for AllowedSource {
         if url.path().contains(['%', ';']) {
             return Err("the path must not contain % or ;".into());
         }
-        let origin = format!("{scheme}://{}:{}", host.to_ascii_lowercase(), url.port_or_known_default().unwrap_or(KAFKA_PORT));
+        let port = url.port_or_known_default().unwrap_or(if scheme == "kafka" { KAFKA_PORT } else { POSTGRES_PORT });
+        let origin = format!("{scheme}://{}:{port}", host.to_ascii_lowercase());
         Ok(AllowedSource { origin, path: url.path().trim_matches('/').to_owned() })
     }
 }
@@ -129,6 +132,11 @@ impl SourceAccess {
         let parsed = format!("kafka://{broker}").parse::<AllowedSource>().ok().filter(|_| is_plain);
         let parsed = parsed.ok_or_else(|| Error::Invalid("invalid Kafka broker address: expected HOST:PORT".into()))?;
         self.check(&parsed.origin, topic)
+    }
+
+    /// Checks a database of a PostgreSQL server. Unlike a path, its name must match as a whole.
+    pub(super) fn check_database(&self, host: &str, port: u16, database: &str) -> Result<()> {
+        self.check(&format!("postgres://{}:{port}", host.to_ascii_lowercase()), &database.replace('/', "%2F"))
     }
 
     /// Checks the URL of an S3 endpoint, a schema registry or a token endpoint.

@@ -1,9 +1,10 @@
-//! Folders, buckets and topics.
+//! Folders, buckets, topics and databases.
 
 mod access;
 mod files;
 mod folder;
 pub mod kafka;
+pub(crate) mod mirror;
 mod pattern;
 #[cfg(feature = "remote")]
 mod s3;

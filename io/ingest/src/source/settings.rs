@@ -1,4 +1,4 @@
-//! The CONFIG and CREDENTIALS of file sources. Errors name keys, never values.
+//! The CONFIG and CREDENTIALS of file sources and mirrors. Errors name keys, never values.
 
 use stoa_plan::pipeline::SourceKind;
 
@@ -19,13 +19,21 @@ pub(super) fn check_keys(spec: &SourceSpec, config: &[&str], credentials: &[&str
         return Err(Error::Invalid(format!("CONFIG key '{DISABLE_GUNZIP}' must be false: gzip files are always decompressed")));
     }
     let config = [config, &[DISABLE_GUNZIP, REPLACED_FILES, LISTING]].concat();
-    for (clause, given, known) in [("CONFIG", &spec.config, config.as_slice()), ("CREDENTIALS", &spec.credentials, credentials)] {
-        if let Some(key) = given.0.keys().find(|key| !known.contains(&key.as_str()) && !key.starts_with(REGISTRY_PREFIX)) {
+    check_only(spec, spec.kind.name(), &config, credentials, |key| key.starts_with(REGISTRY_PREFIX))
+}
+
+/// Refuses all keys but these and those that another reader checks.
+pub(super) fn check_only(
+    spec: &SourceSpec,
+    kind: &str,
+    config: &[&str],
+    credentials: &[&str],
+    is_other: fn(&str) -> bool,
+) -> Result<()> {
+    for (clause, given, known) in [("CONFIG", &spec.config, config), ("CREDENTIALS", &spec.credentials, credentials)] {
+        if let Some(key) = given.0.keys().find(|key| !known.contains(&key.as_str()) && !is_other(key)) {
             let valid = if known.is_empty() { String::new() } else { format!(": valid keys are {}", known.join(", ")) };
-            return Err(Error::Invalid(format!(
-                "{clause} key '{key}' is not supported for {} pipelines{valid}",
-                spec.kind.name()
-            )));
+            return Err(Error::Invalid(format!("{clause} key '{key}' is not supported for {kind} pipelines{valid}")));
         }
     }
     Ok(())
@@ -43,15 +51,20 @@ fn flag(config: &Properties, key: &str) -> Result<bool> {
         .map_err(|_| Error::Invalid(format!("CONFIG key '{key}' must be true or false")))
 }
 
+/// An array of strings.
+pub(super) fn list(config: &Properties, key: &str, example: &str) -> Result<Option<Vec<String>>> {
+    let invalid = |_| Error::Invalid(format!("CONFIG key '{key}' must be an array of strings, such as [\"{example}\"]"));
+    text(config, key).map(serde_json::from_str).transpose().map_err(invalid)
+}
+
 /// The file name extensions of `suffixes`, each with its dot.
 pub(super) fn suffixes(config: &Properties) -> Result<Vec<String>> {
-    let suffixes: Vec<String> = serde_json::from_str(text(config, "suffixes").unwrap_or("[]"))
-        .map_err(|_| Error::Invalid("CONFIG key 'suffixes' must be an array of strings, such as [\"csv\"]".into()))?;
+    let suffixes = list(config, "suffixes", "csv")?.unwrap_or_default();
     Ok(suffixes.iter().map(|suffix| format!(".{}", suffix.trim_start_matches('.'))).collect())
 }
 
 /// One of some named values, by default the first.
-fn choice<T: Copy, const N: usize>(config: &Properties, key: &str, choices: [(&str, T); N]) -> Result<T> {
+pub(super) fn choice<T: Copy, const N: usize>(config: &Properties, key: &str, choices: [(&str, T); N]) -> Result<T> {
     let found = choices.iter().find(|(name, _)| text(config, key).is_none_or(|given| given.eq_ignore_ascii_case(name)));
     let invalid = || Error::Invalid(format!("CONFIG key '{key}' must be one of {}", choices.map(|(name, _)| name).join(", ")));
     found.map(|(_, value)| *value).ok_or_else(invalid)
