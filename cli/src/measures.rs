@@ -33,7 +33,7 @@ pub(crate) const HISTOGRAMS: [(&str, &str); 3] = [
     ("stoa_fragment_seconds", "Query fragment duration on this leaf."),
 ];
 
-pub(crate) const GAUGES: [(&str, &str); 46] = [
+pub(crate) const GAUGES: [(&str, &str); 48] = [
     ("stoa_channels", "Channels that other nodes have open to this leaf. Each has a thread."),
     ("stoa_build_info", "Always 1; the label holds the Stoa version."),
     ("stoa_queries_running", "Queries running on this node."),
@@ -71,7 +71,9 @@ pub(crate) const GAUGES: [(&str, &str); 46] = [
     ("stoa_ttl_paused_tables", "Tables whose TTL expiry is paused."),
     ("stoa_pipeline_running", "1 if a pipeline is running."),
     ("stoa_pipeline_failed", "1 if a pipeline has stopped because of an error."),
-    ("stoa_pipeline_lag", "Kafka offsets or files that a pipeline has yet to load."),
+    ("stoa_pipeline_lag", "Kafka offsets, files or bytes of a PostgreSQL log that a pipeline has yet to load."),
+    ("stoa_pipeline_copying_tables", "Tables of a mirror that are being copied or catching up."),
+    ("stoa_pipeline_retained_bytes", "Bytes of its log that the source of a mirror retains for it."),
     ("stoa_archive_lag_seconds", "Age of the oldest commit that an archive may lack."),
     ("stoa_archive_failing", "1 if the last upload or garbage collection of an archive failed."),
     ("stoa_archive_gaps", "Periods between the start and the end of an archive that cannot be restored."),

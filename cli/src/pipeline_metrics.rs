@@ -27,6 +27,12 @@ fn record(status: PipelineStatus) {
     if status.last_poll > 0 {
         gauge!("stoa_pipeline_lag", &labels).set((status.lag_offsets + status.lag_files) as f64);
     }
+    if let Some(tables) = status.copying_tables {
+        gauge!("stoa_pipeline_copying_tables", &labels).set(tables as f64);
+        if status.last_poll > 0 {
+            gauge!("stoa_pipeline_retained_bytes", &labels).set(status.lag_bytes as f64);
+        }
+    }
     if status.has_totals {
         counter!("stoa_pipeline_batches_total", &labels).absolute(status.batches);
         counter!("stoa_pipeline_rows_total", &labels).absolute(status.rows);

@@ -394,7 +394,7 @@ impl SessionService for ClientSession {
                 self.auth().check_table(Privilege::Insert, table)?;
             }
             let rows = self.cluster.beside(statement)?.rows(table)?;
-            stoa_engine::check_modifiable(rows.table())?;
+            stoa_engine::internal::check_user_writes(&*self.cluster, rows.table())?;
             Ok(self.session.keep_rules(rows))
         };
         let begin = || self.session.with_fresh_catalog(begin);

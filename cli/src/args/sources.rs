@@ -8,7 +8,7 @@ use stoa_ingest::source::AllowedSource;
 /// The sources that pipelines may read, besides the folders of `--files`.
 #[derive(Debug, Args)]
 pub struct SourceArgs {
-    /// Broker (kafka://HOST:PORT), bucket (s3://BUCKET), or URL of an S3 endpoint or schema registry that pipelines may read; can be repeated
+    /// Broker (kafka://HOST:PORT), database server (postgres://HOST:PORT), bucket (s3://BUCKET), or URL of an S3 endpoint or schema registry that pipelines may read; can be repeated
     #[arg(long, value_name = "URL", env = "STOA_PIPELINE_SOURCES", value_delimiter = ',', value_parser = parse_source)]
     pipeline_sources: Vec<Option<AllowedSource>>,
 }

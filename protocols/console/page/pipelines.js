@@ -1,4 +1,4 @@
-// Pipelines with their state, lag and rate, and the offsets, files and errors of one.
+// Pipelines with their state, lag and rate, and the offsets, files, tables and errors of one.
 
 import { brief, bytes, counted, element, grouped } from "/elements.js";
 import { doing, panel, path, watch } from "/panels.js";
@@ -21,13 +21,18 @@ function state(row) {
 }
 
 function source(row) {
-  const route = element("code", { class: "clip" }, `${row.source_type} ${row.source} → ${row.table_name}`);
+  const route = element("code", { class: "clip" }, `${row.source_type} ${row.source} → ${row.table_name ?? row.database_name}`);
   return element("div", {}, route, element("p", { class: "bad" }, row.last_error));
 }
 
 function button(row) {
   const verb = row.state === "Running" ? "Stop" : "Start";
   return doing(verb, `${verb.toUpperCase()} PIPELINE ${name(row.database_name)}.${name(row.pipeline_name)}`);
+}
+
+function lag(row) {
+  if (row.lag === null) return "";
+  return row.source_type === "POSTGRES" ? bytes(row.lag) : counted(row.lag, row.source_type === "KAFKA" ? "offset" : "file");
 }
 
 function position(row) {
@@ -40,7 +45,7 @@ const PIPELINES = [
   ["Pipeline", link],
   ["State", state],
   ["Source", source, "wide"],
-  ["Lag", (row) => (row.lag === null ? "" : counted(row.lag, row.source_type === "KAFKA" ? "offset" : "file")), true],
+  ["Lag", lag, true],
   ["Rows/s", (row) => brief(row.rows_per_second), true],
   ["Loaded", count("rows_loaded"), true],
   ["Rejected", count("rows_rejected"), true],
@@ -66,6 +71,13 @@ const FILES = [
   ["Rows", count("rows_loaded"), true],
   ["Time (UTC)", clock("update_time")],
 ];
+const TABLES = [
+  ["Table", (row) => element("code", { class: "clip" }, row.table_name), "wide"],
+  ["Phase", (row) => element("span", { class: `tag ${{ Copying: "warn", Missing: "bad" }[row.phase] ?? "good"}` }, row.phase)],
+  ["Copied", count("rows_copied"), true],
+  ["Estimated", count("rows_estimated"), true],
+  ["Copy time (UTC)", clock("copy_time")],
+];
 
 export function pipelines(main, { parts: [database, pipeline] }) {
   const all = "SELECT * FROM information_schema.PIPELINES";
@@ -78,6 +90,7 @@ export function pipelines(main, { parts: [database, pipeline] }) {
     panel("Pipeline", PIPELINES, `${all} ${where}`, 1000, "The pipeline does not exist."),
     panel("Latest errors", ERRORS, errors),
     panel("Latest files", FILES, `${all}_FILES ${where} ORDER BY update_time DESC NULLS FIRST, file_name LIMIT ${SHOWN}`),
+    panel("Mirrored tables", TABLES, `${all}_TABLES ${where}`, 2000),
     panel("Kafka partitions", CURSORS, `${all}_CURSORS ${where}`, 2000),
   ]);
 }

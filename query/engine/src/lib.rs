@@ -89,6 +89,7 @@ pub mod internal {
     pub use crate::history::store::{HistoryOptions, HistoryStore};
     pub use crate::history::writer::HistoryWriter;
     pub use crate::lock_wait::lock_timeout;
+    pub use crate::names::kinds::check_user_writes;
     pub use crate::names::temporary::is_running;
     pub use crate::plan_cache::PlanTarget;
     pub use crate::session::recorded::run_observed;

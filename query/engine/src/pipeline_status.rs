@@ -17,11 +17,11 @@ pub struct PipelineStatus {
     pub running: bool,
     /// Its state is Error.
     pub failed: bool,
-    /// Kafka offsets that are not consumed yet.
+    /// Kafka offsets that are not consumed yet, or the bytes of the source's log that a mirror has yet to apply.
     pub lag_offsets: u64,
     /// Files that are not loaded yet.
     pub lag_files: u64,
-    /// The size of those files.
+    /// The size of those files, or of the log that the source retains for a mirror.
     pub lag_bytes: u64,
     /// The partitions of its topic.
     pub partitions: Vec<PartitionStatus>,
@@ -51,6 +51,12 @@ pub struct PipelineStatus {
     pub bytes: u64,
     /// Their skipped records.
     pub rejected: u64,
+    /// For a mirror, the number of tables in the phase `Copying`.
+    #[doc(hidden)]
+    pub copying_tables: Option<u64>,
+    /// The table that a mirror is reading, its rows so far, and the source's estimate of all.
+    #[doc(hidden)]
+    pub copy: Option<(String, u64, Option<u64>)>,
 }
 
 /// The offsets that a Kafka partition holds.

@@ -17,6 +17,7 @@ pub use crate::statement::archive::{ArchiveStatement, RestoreTarget, shown_keep}
 pub use crate::statement::function::{
     FunctionAction, FunctionDefinition, FunctionParameter, FunctionStatement, ValueType, function_name, shown_function,
 };
+pub use crate::statement::mirror::{MirrorAction, MirrorStatement};
 pub use crate::statement::pipeline::StreamClauses;
 pub use crate::statement::row_policy::{DumpedPolicy, PolicyCondition, RowFilter, RowPolicyStatement};
 pub use crate::statement::settings::{GlobalScope, SettingsStatement};

@@ -12,6 +12,7 @@ pub(crate) mod function;
 mod isolation;
 mod limit;
 mod materialized_view;
+pub(crate) mod mirror;
 pub(crate) mod pipeline;
 mod recycle;
 pub(crate) mod row_policy;
@@ -258,6 +259,9 @@ pub enum Statement {
     /// A statement about continuous archives.
     #[doc(hidden)]
     Archive(Box<archive::ArchiveStatement>),
+    /// `SYNC PIPELINE` or `ALTER PIPELINE ... RESYNC`.
+    #[doc(hidden)]
+    Mirror(Box<mirror::MirrorStatement>),
 }
 
 /// What is done with a savepoint of a transaction, which has a name.
@@ -315,6 +319,7 @@ impl Statement {
             Statement::SkipPipelineFile { name, .. } => vec![name],
             Statement::RowPolicy(statement) => Vec::from_iter(statement.table_mut()),
             Statement::Pipeline(statement) => statement.names_mut(),
+            Statement::Mirror(statement) => vec![&mut statement.name],
             Statement::Function(statement) => vec![&mut statement.key],
             Statement::MaterializedView(statement) => statement.names_mut(),
             Statement::Insert(Insert { table, .. })
@@ -384,6 +389,7 @@ impl Statement {
             Statement::Recycle(statement) => !matches!(statement, Recycle::Show(_)),
             Statement::RowPolicy(statement) => statement.is_ddl(),
             Statement::Pipeline(statement) => statement.changes_catalog(),
+            Statement::Mirror(statement) => matches!(statement.action, mirror::MirrorAction::Resync(_)),
             Statement::Function(statement) => statement.access() == Access::Ddl,
             Statement::MaterializedView(statement) => !matches!(statement, MaterializedViewStatement::Refresh { .. }),
             Statement::Query(_)

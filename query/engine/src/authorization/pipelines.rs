@@ -18,6 +18,9 @@ impl AuthContext<'_> {
                 if has_its_name && self.is_dropped() {
                     self.check_definer(&pipeline.definer)?;
                 }
+                if pipeline.is_mirror() {
+                    return self.requirements().check_mirror(&pipeline.target);
+                }
                 return self.requirements().check_load(&pipeline.target, on_duplicate);
             }
         };

@@ -91,7 +91,7 @@ impl Requirements<'_> {
             Statement::Recycle(statement) => self.check_recycle(statement),
             Statement::Pipeline(statement) => self.check_pipeline_statement(statement),
             // The privileges depend on the stored pipeline.
-            Statement::SkipPipelineFile { .. } => Ok(()),
+            Statement::SkipPipelineFile { .. } | Statement::Mirror(_) => Ok(()),
         }
     }
 
@@ -373,7 +373,14 @@ impl Requirements<'_> {
     fn check_pipeline_statement(&self, statement: &PipelineStatement) -> Result<()> {
         let PipelineStatement::Create { name, definition, .. } = statement else { return Ok(()) };
         self.account.check(Privilege::Create, &self.place(name))?;
-        self.check_load(&definition.table, definition.on_duplicate)
+        if definition.is_mirror() { self.check_mirror(name) } else { self.check_load(&definition.table, definition.on_duplicate) }
+    }
+
+    /// The user may run a mirror, which creates, alters and fills any table in the database of this name.
+    pub(crate) fn check_mirror(&self, name: &str) -> Result<()> {
+        self.account.check(Privilege::File, &Scope::Everywhere)?;
+        let needed = [Privilege::Create, Privilege::Alter, Privilege::Insert, Privilege::Delete];
+        needed.into_iter().try_for_each(|privilege| self.account.check(privilege, &self.place(name)))
     }
 
     /// The user may load files into a table.

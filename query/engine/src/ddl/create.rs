@@ -169,7 +169,7 @@ fn write_query(
     rows.finish().map_err(Error::after_delivery)
 }
 
-fn checked_definition(writes: &Writes, create: &CreateTable, notices: &mut Vec<String>) -> Result<TableDef> {
+pub(crate) fn checked_definition(writes: &Writes, create: &CreateTable, notices: &mut Vec<String>) -> Result<TableDef> {
     let mut of_clauses: Vec<String> = vec![];
     let mut def = match &create.like {
         Some(like) => {

@@ -93,6 +93,7 @@ const TABLES: &[Definition] = &[
     ("PIPELINES_CURSORS", pipelines::CURSORS, |source| streamed::collect(source, pipelines::cursors)),
     ("PIPELINES_ERRORS", pipelines::ERRORS, |source| streamed::collect(source, pipelines::errors)),
     ("PIPELINES_FILES", pipelines::FILES, |source| streamed::collect(source, pipelines::files)),
+    ("PIPELINES_TABLES", pipelines::TABLES, |source| streamed::collect(source, pipelines::tables)),
     ("PLUGINS", fixed::PLUGINS, nothing),
     ("PROCESSLIST", "#ID USER HOST DB COMMAND #TIME STATE INFO ~PROGRESS ~TIME_MS RESOURCE_POOL", users::processes),
     ("REFERENTIAL_CONSTRAINTS", keys::REFERENTIAL, keys::referential),

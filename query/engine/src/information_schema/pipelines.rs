@@ -1,4 +1,4 @@
-//! Pipelines with their cursors, files and errors. Committed progress comes from the state tables, and lag and rate from the runners.
+//! Pipelines with their cursors, files, tables and errors. Committed progress comes from the state tables, and lag and rate from the runners.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,6 +13,7 @@ use stoa_plan::pipeline::SourceKind;
 
 use super::streamed::{Pages, Part};
 use super::{Row, Rows, Source, number, text, texts, yes_no};
+use crate::authorization::row_policies::is_restricted;
 use crate::pipelines::{Pipeline, state, statuses};
 use crate::{PipelineStatus, Result, Store};
 
@@ -23,6 +24,7 @@ pub(super) const CURSORS: &str = "DATABASE_NAME PIPELINE_NAME SOURCE_TYPE #SOURC
     #CURSOR_OFFSET #SUCCESSFUL_CURSOR_OFFSET #LAG @UPDATE_TIME";
 pub(super) const FILES: &str =
     "DATABASE_NAME PIPELINE_NAME SOURCE_TYPE FILE_NAME FILE_STATE #FILE_SIZE #ROWS_LOADED #BATCH_ID @UPDATE_TIME";
+pub(super) const TABLES: &str = "DATABASE_NAME PIPELINE_NAME TABLE_NAME PHASE #ROWS_COPIED #ROWS_ESTIMATED @COPY_TIME";
 pub(super) const ERRORS: &str = "DATABASE_NAME PIPELINE_NAME #ERROR_ID #BATCH_ID @ERROR_TIME ~ERROR_UNIX_TIMESTAMP ERROR_TYPE \
     #ERROR_CODE ERROR_KIND STOPPED BATCH_SOURCE_PARTITION_ID FILE_NAME #LOAD_DATA_LINE_NUMBER #SOURCE_PARTITION_ID #SOURCE_OFFSET \
     COLUMN_NAME ERROR_MESSAGE LOAD_DATA_LINE %RECORD";
@@ -47,8 +49,12 @@ impl Visible {
         texts([self.store.database_name(), &self.pipeline.name]).into_iter().chain(values).collect()
     }
 
-    fn kind(&self) -> SourceKind {
-        self.pipeline.definition.source
+    fn source_name(&self) -> &'static str {
+        self.pipeline.definition.source_name()
+    }
+
+    fn reads_topic(&self) -> bool {
+        self.pipeline.definition.source == SourceKind::Kafka && !self.pipeline.definition.is_mirror()
     }
 
     fn status<'a>(&self, all: &'a [PipelineStatus]) -> Option<&'a PipelineStatus> {
@@ -87,7 +93,7 @@ pub(super) fn pipelines(source: &Source<'_>) -> Rows {
     for found in visible(source)? {
         let (status, database) = (found.status(&statuses), found.store.database_name());
         let mut row = definition(&found, status);
-        row.extend(progress(found.kind(), status));
+        row.extend(progress(found.reads_topic(), status));
         if has_progress && !unreadable.contains(database) {
             match totals(&found) {
                 Ok(totals) => row.extend(totals),
@@ -122,8 +128,10 @@ fn definition(found: &Visible, status: Option<&PipelineStatus>) -> Row {
     };
     let definition = &pipeline.definition;
     let (table, definer) = (TableName::decode(&definition.table).table, &pipeline.stored().definer.name);
-    let mut row = found.row(texts([state, found.kind().name(), &definition.location, table, definition.format.name(), definer]));
+    let mut row = found.row(texts([state, found.source_name(), &definition.location]));
+    row.extend([table, definition.format.name()].map(|name| if definition.is_mirror() { Value::Null } else { text(name) }));
     row.extend([
+        text(definer),
         definition.resource_pool.as_ref().map_or(Value::Null, text),
         number(definition.batch_interval.as_millis() as u64),
         error.map_or(Value::Null, |error| text(if pipeline.shows_records(&**store) { error } else { HIDDEN })),
@@ -132,13 +140,13 @@ fn definition(found: &Visible, status: Option<&PipelineStatus>) -> Row {
 }
 
 /// The columns from RETRIES to LAST_BATCH_READER.
-fn progress(kind: SourceKind, status: Option<&PipelineStatus>) -> [Value; 7] {
+fn progress(reads_topic: bool, status: Option<&PipelineStatus>) -> [Value; 7] {
     let polled = status.filter(|status| status.last_poll > 0);
     let loaded = status.filter(|status| status.last_batch_seconds > 0.0);
     [
         number(status.map_or(0, |status| status.retries)),
         polled.map_or(Value::Null, |status| number(status.lag_offsets + status.lag_files)),
-        polled.filter(|_| kind != SourceKind::Kafka).map_or(Value::Null, |status| number(status.lag_bytes)),
+        polled.filter(|_| !reads_topic).map_or(Value::Null, |status| number(status.lag_bytes)),
         polled.map_or(Value::Null, |status| time(status.last_poll)),
         Value::Float(status.map_or(0.0, |status| status.rows_per_second)),
         loaded.map_or(Value::Null, |status| Value::Float(status.last_batch_seconds)),
@@ -149,7 +157,7 @@ fn progress(kind: SourceKind, status: Option<&PipelineStatus>) -> [Value; 7] {
 pub(super) fn cursors(source: &Source<'_>, cancel: &CancelToken) -> Result<Vec<Part>> {
     let statuses = statuses(source.view.store, false);
     let mut parts = vec![];
-    for found in visible(source)?.into_iter().filter(|found| found.kind() == SourceKind::Kafka) {
+    for found in visible(source)?.into_iter().filter(Visible::reads_topic) {
         let stored = state::cursors(&found.store, &found.pipeline.table, cancel)?;
         let mut cursors: BTreeMap<_, _> = stored.into_iter().map(|cursor| (cursor.partition, cursor)).collect();
         if let Some(status) = found.status(&statuses) {
@@ -169,13 +177,13 @@ pub(super) fn cursors(source: &Source<'_>, cancel: &CancelToken) -> Result<Vec<P
 fn cursor_row(found: &Visible, cursor: &state::Cursor) -> Row {
     let state::Cursor { partition, earliest, latest, next, .. } = *cursor;
     let offsets = [partition.into(), earliest, latest, next, next, (latest - next).max(0)];
-    found.row([text(found.kind().name())].into_iter().chain(offsets.map(Value::Int)).chain([time(cursor.time)]))
+    found.row([text(found.source_name())].into_iter().chain(offsets.map(Value::Int)).chain([time(cursor.time)]))
 }
 
 pub(super) fn files(source: &Source<'_>, cancel: &CancelToken) -> Result<Vec<Part>> {
     let statuses = statuses(source.view.store, true);
     let mut parts = vec![];
-    for found in visible(source)?.into_iter().filter(|found| found.kind() != SourceKind::Kafka) {
+    for found in visible(source)?.into_iter().filter(|found| found.pipeline.definition.source != SourceKind::Kafka) {
         let mut known = state::files(&found.store, &found.pipeline.table, cancel)?;
         let mut pending = found.status(&statuses).map(|status| status.pending_files.clone()).unwrap_or_default();
         pending.retain(|(name, size)| {
@@ -200,7 +208,31 @@ pub(super) fn files(source: &Source<'_>, cancel: &CancelToken) -> Result<Vec<Par
 }
 
 fn file_row(found: &Visible, name: &str, state: &str, rest: [Value; 4]) -> Row {
-    found.row(texts([found.kind().name(), name, state]).into_iter().chain(rest))
+    found.row(texts([found.source_name(), name, state]).into_iter().chain(rest))
+}
+
+pub(super) fn tables(source: &Source<'_>, cancel: &CancelToken) -> Result<Vec<Part>> {
+    let statuses = statuses(source.view.store, false);
+    let mut parts = vec![];
+    for found in visible(source)?.into_iter().filter(|found| found.pipeline.definition.is_mirror()) {
+        let Visible { store, pipeline } = &found;
+        let cursor = state::totals(store, &pipeline.table, cancel)?.log;
+        let progress = found.status(&statuses).and_then(|status| status.copy.as_ref());
+        let row = |table: &state::MirroredTable| {
+            let (name, done) = (&table.source.name, if cursor.is_some() { "Streaming" } else { "Copied" });
+            let phase = if table.is_copying(cursor.as_ref()) { "Copying" } else { done };
+            let running = progress.filter(|(copied, ..)| copied == name && table.copy.is_none());
+            let counts =
+                [table.copy.map(|copy| copy.rows).or(running.map(|(_, rows, _)| *rows)), running.and_then(|copy| copy.2)];
+            let counts = counts.map(|rows| rows.filter(|_| !is_restricted(&**store, name)).map_or(Value::Null, number));
+            let row = texts([name, if table.is_missing { "Missing" } else { phase }]).into_iter().chain(counts);
+            found.row(row.chain([time(table.copy.map_or(0, |copy| copy.time))]))
+        };
+        let all = state::tables(store, &pipeline.table, cancel)?;
+        let rows = all.iter().filter(|table| store.deployment().lists(&table.source.name)).map(row).collect();
+        parts.push(paged(found.clone(), rows, |_, row: &Row| row.clone()));
+    }
+    Ok(parts)
 }
 
 /// Converts entries to rows only as they are read. The list itself is no larger than the runner's cache.

@@ -32,6 +32,7 @@ const TABLES: &[(&str, &str, Origin)] = &[
     ("PIPELINES_CURSORS", pipelines::CURSORS, Origin::Parts(pipelines::cursors)),
     ("PIPELINES_ERRORS", pipelines::ERRORS, Origin::Parts(pipelines::errors)),
     ("PIPELINES_FILES", pipelines::FILES, Origin::Parts(pipelines::files)),
+    ("PIPELINES_TABLES", pipelines::TABLES, Origin::Parts(pipelines::tables)),
     ("STATEMENTS", history::STATEMENTS, Origin::History),
     ("STATEMENT_DIGESTS", history::DIGESTS, Origin::History),
 ];

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use stoa_columnstore::{MaterializedView, TableDef, TableKind};
+use stoa_columnstore::{MaterializedView, PipelineDef, TableDef, TableKind};
 use stoa_error::Cause;
 use stoa_plan::names::{LocalName, TableName, shown, without_tags};
 use stoa_sql::SqlError;
@@ -35,7 +35,7 @@ impl Operation {
     /// The stored table to apply it to.
     pub fn target(self, store: &dyn Store, name: &str) -> Result<Arc<TableDef>> {
         let def = existing(store, name).map_err(|error| or_view(error, store, name, self))?;
-        self.check(&def).map(|()| def)
+        if matches!(self, Operation::Modify) { check_user_writes(store, &def) } else { self.check(&def) }.map(|()| def)
     }
 
     /// An [`Error::Sql`], so that a coordinator with a stale catalog tries again.
@@ -66,6 +66,30 @@ pub(crate) fn or_view(error: Error, store: &dyn Store, name: &str, operation: Op
 /// If it is a sequence or a pipeline.
 pub fn check_modifiable(def: &TableDef) -> Result<()> {
     Operation::Modify.check(def)
+}
+
+/// The hidden table of a pipeline that writes a table.
+pub(crate) fn pipeline_of(store: &dyn Store, def: &TableDef, only_mirrors: bool) -> Result<Option<Arc<TableDef>>> {
+    let TableName { database, table } = TableName::decode(&def.name);
+    if def.is_temporary() {
+        return Ok(None);
+    }
+    let home = database.map(|database| store.in_database(database)).transpose()?;
+    let writes = |pipeline: &PipelineDef| {
+        (pipeline.is_mirror() || !only_mirrors) && pipeline.targets().iter().any(|target| same_name(target, table))
+    };
+    Ok(home.as_deref().unwrap_or(store).pipeline_tables().into_iter().find(|def| def.pipeline().is_some_and(writes)))
+}
+
+/// As [`check_modifiable`], and refuses the tables of mirrors.
+///
+/// # Errors
+/// If users cannot change its rows.
+pub fn check_user_writes(store: &dyn Store, def: &TableDef) -> Result<()> {
+    check_modifiable(def)?;
+    let Some(pipeline) = pipeline_of(store, def, true)? else { return Ok(()) };
+    let (table, pipeline) = (shown(&def.name), without_tags(&pipeline.name));
+    Err(Error::Sql(SqlError::new(format!("table '{table}' is read-only because it is mirrored by {pipeline}"))))
 }
 
 /// Whether a name is that of a table in which the engine keeps the state of loads. No statement can use it.

@@ -94,8 +94,12 @@ impl Namespace {
 
     /// As [`Session::described`], for a write: waits while DDL has the table locked.
     pub(crate) fn existing(&self, name: &str) -> Result<Arc<TableDef>> {
+        self.unlocked(name).and_then(|def| kinds::check_user_writes(self.store(), &def).map(|()| def))
+    }
+
+    /// The same for a write whose plan has passed that check.
+    pub(crate) fn unlocked(&self, name: &str) -> Result<Arc<TableDef>> {
         let def = self.described(name).map_err(|error| kinds::or_view(error, self.store(), name, Operation::Modify))?;
-        kinds::check_modifiable(&def)?;
         if def.is_locked() { writable(self.store(), &def.name, || self.cx().activity.cancel()) } else { Ok(def) }
     }
 

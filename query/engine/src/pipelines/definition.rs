@@ -140,14 +140,15 @@ impl Pipeline {
         store.commit_schema(vec![SchemaChange::Alter { table: self.table.table_version(), def }])
     }
 
-    /// Whether the user may see its definition and progress, which takes any privilege on the target.
+    /// Whether the user may see its definition and progress, which takes any privilege on a target.
     pub(crate) fn is_visible(&self, store: &dyn Store) -> bool {
-        store.deployment().lists(&self.stored.target) || self.check(store, PipelineAccess::Control).is_ok()
+        self.stored.targets().iter().any(|target| store.deployment().lists(target))
+            || self.check(store, PipelineAccess::Control).is_ok()
     }
 
-    /// Whether the user may see rejected records and the errors that quote them, which takes SELECT on all rows of the target.
+    /// Whether the user may see rejected records and the errors that quote them, which takes SELECT on all rows of the targets.
     pub(crate) fn shows_records(&self, store: &dyn Store) -> bool {
-        store.deployment().check_read(&self.stored.target).is_ok() && !is_restricted(store, &self.stored.target)
+        self.stored.targets().iter().all(|target| store.deployment().check_read(target).is_ok() && !is_restricted(store, target))
     }
 
     /// Checks the user's privileges for one use of it.

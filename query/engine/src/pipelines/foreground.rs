@@ -37,7 +37,9 @@ fn catch_up(runner: &mut Runner, limit: Option<u64>, lock_timeout: Duration, can
     while limit.is_none_or(|limit| loaded.batches < limit) {
         let (began, version) = (Instant::now(), runner.state.totals.version);
         let stepped = step(runner, &mut loaded, cancel);
-        if stepped.is_ok() || runner.state.totals.version != version {
+        // A mirror also commits when it starts a copy again.
+        let has_advanced = runner.state.totals.version != version && !runner.pipeline.definition.is_mirror();
+        if has_advanced || stepped.is_ok() && !runner.is_resuming() {
             backoff = Backoff::default();
             runner.monitor.clear_retries();
         }
@@ -91,7 +93,7 @@ fn step(runner: &mut Runner, loaded: &mut Loaded, cancel: &CancelToken) -> Resul
         wait(runner.planner.next_poll(now).saturating_duration_since(now), cancel)?;
         return Ok(false);
     }
-    if runner.planner.has_backlog(&runner.state) {
+    if step.has_backlog {
         return Ok(false);
     }
     runner.planner.topic.check_complete(&runner.state)?;

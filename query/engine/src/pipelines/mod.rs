@@ -6,6 +6,7 @@
 mod backoff;
 mod definition;
 pub(crate) mod foreground;
+pub(crate) mod mirror;
 pub(crate) mod offsets;
 mod planner;
 mod runner;

@@ -14,6 +14,7 @@ use stoa_ingest::source::Source;
 
 use super::Pipeline;
 use super::backoff::Fault;
+use super::mirror::{self, Mirror};
 use super::planner::{Batch, Limits, Mode, Planner};
 use super::state::{Change, ErrorRow, State, StateTable};
 use super::status::Monitor;
@@ -43,13 +44,15 @@ pub(super) struct Step {
     pub rejected: u64,
     /// Findings about the source, which are also in the errors table.
     pub warnings: Vec<String>,
+    /// The source holds more that can be loaded now.
+    pub has_backlog: bool,
 }
 
 /// Runs the batches of one definition of a pipeline.
 pub(super) struct Runner {
     /// The session of the statement or the worker, which accesses the state table.
-    writes: Writes,
-    mode: Mode,
+    pub writes: Writes,
+    pub mode: Mode,
     pub store: Arc<dyn Store>,
     pub pipeline: Pipeline,
     pub state: State,
@@ -58,8 +61,10 @@ pub(super) struct Runner {
     /// When `state` was last known to be current.
     validated: Option<Instant>,
     writer: Option<Writer>,
+    /// The connections of a mirror. Like the writer, a failed attempt does not put them back.
+    pub mirror: Option<Mirror>,
     conflicts: u32,
-    halvings: u32,
+    pub halvings: u32,
 }
 
 /// The session that writes the target, and its plan. In the background it is the definer's.
@@ -81,6 +86,7 @@ impl Runner {
             planner: Planner::new(mode),
             validated: None,
             writer: None,
+            mirror: None,
             conflicts: 0,
             halvings: 0,
         }
@@ -117,16 +123,35 @@ impl Runner {
     }
 
     pub fn open_source(&self) -> Result<Source> {
+        if self.pipeline.definition.is_mirror() {
+            return Err(Error::Invalid("a POSTGRES pipeline has no files or offsets: use RESYNC".into()));
+        }
         Ok(Source::open(&self.pipeline.source_spec(), &self.writes.names().source_access()?)?)
     }
 
-    /// Reads the state and polls the source, and publishes the lag.
-    pub fn survey(&mut self, cancel: &CancelToken) -> Result<()> {
+    /// Reads the state, unless that was done recently.
+    pub fn revalidate(&mut self, cancel: &CancelToken) -> Result<()> {
         self.adopt_table()?;
         if self.validated.is_none_or(|time| time.elapsed() >= REVALIDATE) {
             self.validated = None;
             let transaction = self.store.begin()?;
             self.refresh(&*transaction, cancel)?;
+        }
+        Ok(())
+    }
+
+    /// The session that writes the targets, once it has the privileges for that.
+    pub fn writing_session(&self) -> Result<Writes> {
+        let writes =
+            if self.mode == Mode::Background { self.pipeline.definer_session(&self.store)? } else { self.writes.clone() };
+        self.pipeline.check_privileges(writes.store()).map(|()| writes)
+    }
+
+    /// Reads the state and polls the source, and publishes the lag.
+    pub fn survey(&mut self, cancel: &CancelToken) -> Result<()> {
+        self.revalidate(cancel)?;
+        if self.pipeline.definition.is_mirror() {
+            return mirror::survey(self, cancel);
         }
         let polled = self.open_source().and_then(|source| self.planner.poll(&self.pipeline, &source, &self.state, cancel));
         self.publish();
@@ -161,6 +186,9 @@ impl Runner {
     }
 
     fn attempt(&mut self, cancel: &CancelToken) -> Result<Step> {
+        if self.pipeline.definition.is_mirror() {
+            return mirror::step(self, cancel);
+        }
         self.adopt_table()?;
         let writer = self.writer()?;
         self.survey(cancel)?;
@@ -174,10 +202,10 @@ impl Runner {
                 .writes
                 .transactions()
                 .limits()
-                .admit_batch(target, cancel, || self.load_or_skip(&writer, batch, cancel))?;
+                .admit_batch(std::slice::from_ref(target), cancel, || self.load_or_skip(&writer, batch, cancel))?;
         }
         self.writer = Some(writer);
-        Ok(step)
+        Ok(Step { has_backlog: self.planner.has_backlog(&self.state), ..step })
     }
 
     /// Takes the writer, which a failed attempt does not put back.
@@ -187,9 +215,7 @@ impl Runner {
             self.pipeline.check_privileges(&*writer.writes.cx().store.clone())?;
             return Ok(writer);
         }
-        let writes =
-            if self.mode == Mode::Background { self.pipeline.definer_session(&self.store)? } else { self.writes.clone() };
-        self.pipeline.check_privileges(&*writes.cx().store.clone())?;
+        let writes = self.writing_session()?;
         Ok(Writer { plan: BatchPlan::new(&writes, &self.pipeline)?, writes })
     }
 
@@ -245,15 +271,20 @@ impl Runner {
         self.commit(transaction, &batch.slices, batch.change, cancel)?;
         self.conflicts = 0;
         if let Some(on_leaves) = on_leaves {
-            self.monitor.note_batch(began, step.rows, on_leaves);
-            self.halvings = self.halvings.saturating_sub(self.state.totals.batches.is_multiple_of(REGROW_BATCHES).into());
+            self.note_batch(began, step.rows, on_leaves);
         }
         self.publish();
         Ok(step)
     }
 
+    /// Follows a batch that has committed.
+    pub fn note_batch(&mut self, began: Instant, rows: u64, on_leaves: bool) {
+        self.monitor.note_batch(began, rows, on_leaves);
+        self.halvings = self.halvings.saturating_sub(self.state.totals.batches.is_multiple_of(REGROW_BATCHES).into());
+    }
+
     /// Fails unless the transaction sees the state that the batch was planned for.
-    fn check_state(&self, transaction: &dyn Transaction, cancel: &CancelToken) -> Result<()> {
+    pub fn check_state(&self, transaction: &dyn Transaction, cancel: &CancelToken) -> Result<()> {
         let planned = &self.pipeline.table;
         transaction.table(&planned.name).map_or(Ok(()), |seen| seen.check_revision(planned.revision()))?;
         if self.table(cancel).totals(transaction)? == self.state.totals {
@@ -310,7 +341,7 @@ impl Runner {
     }
 
     /// A change of the definition before the check fails the check, and a later one fails the commit.
-    fn commit(
+    pub fn commit(
         &mut self,
         mut transaction: Box<dyn Transaction>,
         slices: &[Slice],
@@ -384,7 +415,16 @@ impl Runner {
     pub fn fault(&self, error: &Error) -> Fault {
         let has_worked = self.planner.has_polled() || self.state.totals.batches > 0;
         let is_refused = matches!(error.ingest(), Some(stoa_ingest::Error::Denied(_)));
-        if is_refused && has_worked && self.open_source().is_ok() { Fault::Refused } else { Fault::of(error) }
+        let is_allowed = || match self.pipeline.definition.is_mirror() {
+            true => mirror::settings(&self.writes, &self.pipeline).is_ok(),
+            false => self.open_source().is_ok(),
+        };
+        if is_refused && has_worked && is_allowed() { Fault::Refused } else { Fault::of(error) }
+    }
+
+    /// Whether a successful step does not yet show that the last failure is over.
+    pub fn is_resuming(&self) -> bool {
+        self.mirror.as_ref().is_some_and(|mirror| mirror.is_resuming)
     }
 
     /// Shows a failure in the status. Returns the number of consecutive failures.
@@ -402,6 +442,6 @@ fn conflict(message: String) -> Error {
     Error::Node(stoa_error::Failure::new(FailureKind::Conflict, message))
 }
 
-fn warning(error: &ErrorRow) -> String {
+pub(super) fn warning(error: &ErrorRow) -> String {
     error.origin.as_ref().map_or_else(|| error.message.clone(), |origin| format!("{origin}: {}", error.message))
 }

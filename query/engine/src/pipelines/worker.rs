@@ -76,17 +76,20 @@ impl Worker<'_> {
             let began = Instant::now();
             match self.runner.step(self.cancel) {
                 Ok(step) => {
-                    backoff = Backoff::default();
                     for warning in &step.warnings {
                         tracing::warn!(pipeline = %self.name, "{}", one_line(warning));
                     }
                     let Runner { planner, state, monitor, .. } = &self.runner;
                     let unreadable = planner.files.unreadable().next().cloned();
                     match unreadable.map_or_else(|| planner.topic.check_complete(state), Err) {
+                        Ok(()) if self.runner.is_resuming() => {}
                         Ok(()) => monitor.clear_retries(),
                         Err(error) => self.note_retry(&error.into()),
                     }
-                    if !planner.has_backlog(state) {
+                    if !self.runner.is_resuming() {
+                        backoff = Backoff::default();
+                    }
+                    if !step.has_backlog {
                         let pause = if step.batches == 0 { interval.max(IDLE_INTERVAL) } else { interval };
                         self.sleep_until(planner.next_poll(began + pause));
                     }

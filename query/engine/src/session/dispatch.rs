@@ -81,6 +81,7 @@ impl Dispatcher {
             definition::check_ignored(self.writes(), table)?;
         }
         self.queries().check_privileges(statement)?;
+        self.ddl().check_mirrors_remain(statement)?;
         if self.skip_dependent_view(statement)? {
             return out.send(Outcome::Done(String::new()));
         }
@@ -200,6 +201,7 @@ impl Dispatcher {
             Statement::Accounts(statement) => self.run_about_accounts(statement, cancel),
             Statement::Recycle(statement) => recycle::run(self.writes(), statement, cancel),
             Statement::Pipeline(statement) => self.run_pipeline_statement(statement, cancel),
+            Statement::Mirror(statement) => self.run_mirror_statement(statement, cancel),
             Statement::SkipPipelineFile { name, file } => self.skip_pipeline_file(name, file, cancel),
             Statement::DropTemporaryTable { .. } => return self.dispatch(statement, "", cancel, progress, out),
             Statement::DropIndex { names, table, if_exists } => {
@@ -264,7 +266,7 @@ impl Dispatcher {
     #[cfg(not(feature = "backup"))]
     #[expect(clippy::unused_self)]
     fn run_archive_statement(&self, _: &stoa_sql::internal::ArchiveStatement, _: &CancelToken, _: &Progress) -> Result<Outcome> {
-        Err(crate::admin::no_backups())
+        Err(Error::no_backups())
     }
 
     fn administer_with_users(&self, command: &AdminCommand, cancel: &CancelToken, progress: &Progress) -> Result<Outcome> {

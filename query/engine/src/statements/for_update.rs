@@ -64,7 +64,7 @@ pub(super) fn compile(queries: &Queries, text: &QueryText) -> Result<CompiledQue
     for (table, _) in &bound.tables {
         queries.names().authorizer().check_lock(table)?;
         queries.note(|notes| notes.requirements.extend([Requirement::Lock(table.clone())]));
-        kinds::check_modifiable(&*crate::store::existing(queries.store(), table)?)?;
+        kinds::check_user_writes(queries.store(), &*crate::store::existing(queries.store(), table)?)?;
     }
     let plan = Arc::new(plan_window(queries, bound.query.clone(), first_window(&bound))?);
     let metadata = queries.result_metadata(&bound.columns);

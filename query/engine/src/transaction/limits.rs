@@ -163,9 +163,10 @@ impl Limits<'_> {
         cancel.with_limits(self.transactions.cx().pools().pool().map(|(pool, _)| pool), None)
     }
 
-    /// Runs a batch once LOCK TABLES allows this session to write the table, and the pool of the token has a slot.
-    pub(crate) fn admit_batch<T>(&self, table: &str, cancel: &CancelToken, run: impl FnOnce() -> Result<T>) -> Result<T> {
-        let _intent = self.transactions.locks().write_intent(self.transactions.locks().lock_scope(table), cancel)?;
+    /// Runs a batch once LOCK TABLES allows this session to write the tables, and the pool of the token has a slot.
+    pub(crate) fn admit_batch<T>(&self, tables: &[String], cancel: &CancelToken, run: impl FnOnce() -> Result<T>) -> Result<T> {
+        let locks = self.transactions.locks();
+        let _intent = locks.write_intent(tables.iter().filter_map(|table| locks.lock_scope(table)), cancel)?;
         let task = cancel.new_task();
         let _scope = task.enter();
         let _slot = cancel

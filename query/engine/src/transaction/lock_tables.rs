@@ -164,7 +164,7 @@ impl Transactions {
                 .write_intent(self.locks().lock_scope("").map(|all| LockScope { database: name.to_lowercase(), ..all }), cancel),
             Statement::CreateTemporaryView { .. } | Statement::Optimize { .. } => Ok(None),
             // Each batch registers its own write, and STOP must work while the target is locked.
-            Statement::Pipeline(_) | Statement::SkipPipelineFile { .. } => Ok(None),
+            Statement::Pipeline(_) | Statement::SkipPipelineFile { .. } | Statement::Mirror(_) => Ok(None),
             _ => self
                 .locks()
                 .write_intent(statement.clone().names_mut().into_iter().filter_map(|name| self.locks().lock_scope(name)), cancel),

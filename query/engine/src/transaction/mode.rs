@@ -72,7 +72,7 @@ impl Transactions {
             Access::Write => self.check_read_write().or_else(|_| targets()).and_then(|()| self.begin_implicitly()),
             Access::Ddl => match statement {
                 Statement::CreateTemporaryView { .. } => Ok(()),
-                Statement::Pipeline(_) | Statement::SkipPipelineFile { .. } => self.check_read_write(),
+                Statement::Pipeline(_) | Statement::SkipPipelineFile { .. } | Statement::Mirror(_) => self.check_read_write(),
                 Statement::Optimize { .. } if self.ddl_commits() => targets().and_then(|()| self.commit_if_open(cancel)),
                 Statement::CreateTable(table) | Statement::CreateTableAs { table, .. } if is_temporary(&table.name) => Ok(()),
                 _ if statement.clone().names_mut().iter().all(|name| is_temporary(name)) => Ok(()),

@@ -39,7 +39,7 @@ impl Writes {
         }
         let rows = self.store().rows(hidden.as_deref().unwrap_or(table));
         let rows = rows.map_err(|error| or_view(error, self.store(), table, Operation::Modify))?;
-        Operation::Modify.check(rows.table())?;
+        crate::names::kinds::check_user_writes(self.store(), rows.table())?;
         let stream = WriteStream::of_load(self, rows, cancel);
         Ok(Box::new(if waits && hidden.is_none() { stream.with_copy() } else { stream }))
     }

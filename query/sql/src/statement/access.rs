@@ -63,7 +63,9 @@ impl Statement {
             | Statement::Optimize { .. } => Access::Ddl,
             Statement::RowPolicy(statement) if statement.is_ddl() => Access::Ddl,
             Statement::RowPolicy(_) | Statement::Recycle(Recycle::Show(_)) => Access::Read,
-            Statement::Recycle(Recycle::DropTables { .. }) | Statement::SkipPipelineFile { .. } => Access::Ddl,
+            Statement::Recycle(Recycle::DropTables { .. }) | Statement::SkipPipelineFile { .. } | Statement::Mirror(_) => {
+                Access::Ddl
+            }
             Statement::Recycle(_) | Statement::Kill { .. } => Access::Admin,
             Statement::Pipeline(statement) => statement.access(),
             Statement::Function(statement) => statement.access(),

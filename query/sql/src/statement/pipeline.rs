@@ -156,7 +156,13 @@ impl PipelineStatement {
 
     pub(super) fn names_mut(&mut self) -> Vec<&mut String> {
         match self {
-            Self::Create { name, definition, .. } => vec![name, &mut definition.table],
+            Self::Create { name, definition, .. } => {
+                if definition.is_mirror() {
+                    vec![name]
+                } else {
+                    vec![name, &mut definition.table]
+                }
+            }
             Self::Alter { name, .. }
             | Self::SetOffsets { name, .. }
             | Self::DropFile { name, .. }

@@ -10,7 +10,7 @@ use crate::catalog::Tables;
 
 const FS: &str = "CREATE PIPELINE p AS LOAD DATA FS 'in/*'";
 
-const DEFINITIONS: [&str; 9] = [
+const DEFINITIONS: [&str; 10] = [
     "create pipeline if not exists d.p as load data fs 'it''s/*' into table t",
     r#"CREATE OR REPLACE AGGREGATOR PIPELINE p AS LOAD DATA S3 "b/k" CONFIG '{"region": "r", "suffixes": ["csv"]}' BATCH_INTERVAL 0
        MAX_PARTITIONS_PER_BATCH 2 DISABLE OUT_OF_ORDER OPTIMIZATION IGNORE SKIP PARSER ERRORS INTO TABLE `t` CHARACTER SET latin1
@@ -26,6 +26,7 @@ const DEFINITIONS: [&str; 9] = [
     "CREATE PIPELINE p AS LOAD DATA KAFKA 'h:1/t' IGNORE INTO TABLE t KAFKA KEY (a, @) IGNORE 1 LINES (b) ON TOMBSTONE DELETE",
     r#"CREATE PIPELINE p AS LOAD DATA KAFKA 'h:1/t' INTO TABLE t KAFKA KEY FORMAT AVRO SCHEMA '"int"' (a <- %) ON TOMBSTONE DELETE
        SET c = pipeline_message_header('h') DELETE WHEN c IS NULL ON DUPLICATE KEY UPDATE b = 1"#,
+    r#"CREATE PIPELINE p AS LOAD DATA POSTGRES 'h/d' INTO TABLES CONFIG '{"tables": ["a", "it''s"]}' RESOURCE POOL slow"#,
 ];
 
 fn dialects() -> [Dialect; 2] {
@@ -121,6 +122,17 @@ fn commands_parse() {
 }
 
 #[test]
+fn statements_of_mirrors_parse() {
+    use stoa_sql::internal::{MirrorAction, MirrorStatement};
+    for (sql, action) in [
+        ("SYNC PIPELINE p TIMEOUT 3", MirrorAction::Sync(Some(std::time::Duration::from_secs(3)))),
+        ("ALTER PIPELINE p RESYNC TABLE t", MirrorAction::Resync(Some("t".into()))),
+    ] {
+        assert_eq!(stoa_sql::parse(sql).unwrap(), [Statement::Mirror(Box::new(MirrorStatement { name: "p".into(), action }))]);
+    }
+}
+
+#[test]
 fn unsupported_and_contradictory_clauses_are_named() {
     for (clauses, message) in [
         ("INTO PROCEDURE f", "INTO PROCEDURE is not supported"),
@@ -134,6 +146,7 @@ fn unsupported_and_contradictory_clauses_are_named() {
         ("MAX_OFFSETS_PER_BATCH_PARTITION 1 INTO TABLE t", "requires a KAFKA source"),
         ("INTO TABLE t SET a = ?", "a parameter"),
         ("FORMAT JSON", "expected INTO TABLE"),
+        ("INTO TABLES", "expected TABLE"),
     ] {
         for dialect in dialects() {
             let error = parse(&format!("{FS} {clauses}"), dialect).unwrap_err();

@@ -43,7 +43,7 @@ kinds! {
     DropSequence: Statement::DropSequence { .. },
     Admin: Statement::Admin { .. } | Statement::WithUsers { .. } | Statement::Kill { .. } | Statement::Accounts { .. } | Statement::Archive(_),
     Recycle: Statement::Recycle { .. },
-    Pipeline: Statement::Pipeline { .. } | Statement::SkipPipelineFile { .. },
+    Pipeline: Statement::Pipeline { .. } | Statement::SkipPipelineFile { .. } | Statement::Mirror(_),
     Begin: Statement::Begin { .. } | Statement::BeginIsolated { .. },
     Savepoint: Statement::Savepoint { .. },
     CheckTable: Statement::CheckTable { .. },

@@ -37,6 +37,31 @@ use crate::writes::Writes;
 use crate::{Error, Result};
 
 pub(crate) fn alter_table(writes: &Writes, alter: &Alter, keys: &StorageKeys, cancel: &CancelToken) -> Result<String> {
+    let check = |table: &TableDef, draft: &Draft<'_>| {
+        let keeps_values = draft.columns.iter().enumerate().all(|(at, column)| column.slot == at && !column.is_converted());
+        let keeps_rows = keeps_values && pipeline_guards::has_same_rows(table, &draft.def);
+        if keeps_rows { Ok(()) } else { kinds::check_user_writes(writes.store(), table) }
+    };
+    alter_checked(writes, (alter, keys), &check, cancel)
+}
+
+/// The same for a mirror, which alone may change the columns of its tables.
+pub(crate) fn alter_mirrored(writes: &Writes, alter: &Alter, cancel: &CancelToken) -> Result<()> {
+    alter_checked(writes, (alter, &StorageKeys::default()), &|_, _| Ok(()), cancel).map(drop)
+}
+
+/// The definition that a statement would give to an empty table.
+pub(crate) fn drafted(writes: &Writes, table: &TableDef, alter: &Alter, keys: &StorageKeys) -> Result<TableDef> {
+    let clauses: Vec<&AlterTable> = std::iter::once(&alter.change).chain(&alter.more).collect();
+    Ok(storage_keys::draft(writes, table, &clauses, keys)?.def)
+}
+
+fn alter_checked(
+    writes: &Writes,
+    (alter, keys): (&Alter, &StorageKeys),
+    check: &dyn Fn(&TableDef, &Draft<'_>) -> Result<()>,
+    cancel: &CancelToken,
+) -> Result<String> {
     let clauses: Vec<&AlterTable> = std::iter::once(&alter.change).chain(&alter.more).collect();
     let renamed = clauses.iter().rev().find_map(|clause| if let AlterTable::RenameTable(to) = clause { Some(to) } else { None });
     if let Some(to) = renamed.filter(|_| alter.more.is_empty() && writes.store().view(&alter.table).is_some()) {
@@ -53,6 +78,7 @@ pub(crate) fn alter_table(writes: &Writes, alter: &Alter, keys: &StorageKeys, ca
     let mut draft = storage_keys::draft(writes, &table, &clauses, keys)?;
     draft.def = super::collations::supported_in_expressions(writes.cx(), with_zones(writes, &table, &draft)?);
     draft.check_algorithm()?;
+    check(&table, &draft)?;
     column_grants::check(writes.store(), &table, &draft)?;
     let mut messages = declarations::finish(writes.queries(), &mut draft.def, draft.notices.clone())?;
     if let Some(name) = renamed {

@@ -1,4 +1,4 @@
-//! Reads and writes the state table of a pipeline: totals, cursors, known files and errors.
+//! Reads and writes the state table of a pipeline: totals, cursors, known files, mirrored tables and errors.
 //!
 //! Every change replaces the totals row and increments its version. Two concurrent changes therefore conflict, and a cached [`State`] is
 //! current exactly if its version is.
@@ -13,13 +13,11 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
-use arrow::array::{AsArray, RecordBatch};
-use arrow::datatypes::UInt64Type;
+use arrow::array::RecordBatch;
 use rows::{Entry, KIND, RECORD, Row, SHARD, VALUE};
 use stoa_columnstore::TableDef;
 use stoa_error::Cause;
 use stoa_exec::CancelToken;
-use stoa_plan::ROW_ADDRESS;
 
 use super::now;
 use crate::writes::Writes;
@@ -27,14 +25,14 @@ use crate::{Error, Result, Store, Transaction};
 
 pub(crate) use errors::ErrorPages;
 pub(crate) use known_file::{FileState, KnownFile, Presence, Writing};
-pub(crate) use rows::{Cursor, ErrorRow, ListingStart, Totals, table};
+pub(crate) use rows::{Cursor, ErrorRow, ListingStart, MirroredTable, TableCopy, Totals, table};
 
 /// Rows are written in chunks of about this size.
 const CHUNK_BYTES: usize = 1 << 20;
 /// Bounds the totals, which every batch writes.
 const MAX_NOTICES: usize = 100;
 
-/// The committed totals. These three functions take the store of the pipeline's database, and check no privileges.
+/// The committed totals. These functions take the store of the pipeline's database, and check no privileges.
 pub(crate) fn totals(store: &Arc<dyn Store>, def: &TableDef, cancel: &CancelToken) -> Result<Totals> {
     Ok(committed::<Totals>(store, def, cancel)?.pop().unwrap_or_default())
 }
@@ -51,6 +49,13 @@ pub(crate) fn files(store: &Arc<dyn Store>, def: &TableDef, cancel: &CancelToken
     let mut files = committed::<KnownFile>(store, def, cancel)?;
     files.sort_unstable_by(|a, b| a.file.name.cmp(&b.file.name));
     Ok(files)
+}
+
+/// The committed tables of a mirror, by name.
+pub(crate) fn tables(store: &Arc<dyn Store>, def: &TableDef, cancel: &CancelToken) -> Result<Vec<MirroredTable>> {
+    let mut tables = committed::<MirroredTable>(store, def, cancel)?;
+    tables.sort_unstable_by(|a, b| a.source.name.cmp(&b.source.name));
+    Ok(tables)
 }
 
 fn read_totals(transaction: &dyn Transaction, def: &TableDef) -> Result<Totals> {
@@ -88,6 +93,7 @@ pub(crate) struct State {
     pub totals: Totals,
     pub cursors: BTreeMap<i32, Cursor>,
     pub files: BTreeMap<String, KnownFile>,
+    pub tables: BTreeMap<String, MirroredTable>,
 }
 
 impl State {
@@ -112,6 +118,10 @@ impl State {
         }
         self.cursors.extend(change.cursors);
         self.files.extend(change.files);
+        for table in &change.removed_tables {
+            self.tables.remove(&table.source.name);
+        }
+        self.tables.extend(change.tables);
     }
 }
 
@@ -124,6 +134,8 @@ pub(crate) struct Change {
     pub files: BTreeMap<String, KnownFile>,
     pub removed_cursors: Vec<Cursor>,
     pub removed_files: Vec<KnownFile>,
+    pub tables: BTreeMap<String, MirroredTable>,
+    pub removed_tables: Vec<MirroredTable>,
     pub clears_errors: bool,
     /// [`Totals::listing`] is worth a commit of its own.
     pub moves_listing: bool,
@@ -143,7 +155,13 @@ impl Change {
     /// Whether it changes at most the totals.
     pub fn is_empty(&self) -> bool {
         let removes = self.clears_errors || !self.removed_cursors.is_empty() || !self.removed_files.is_empty();
-        !removes && !self.moves_listing && self.cursors.is_empty() && self.files.is_empty() && self.errors.is_empty()
+        let changes_tables = !self.tables.is_empty() || !self.removed_tables.is_empty();
+        !removes
+            && !changes_tables
+            && !self.moves_listing
+            && self.cursors.is_empty()
+            && self.files.is_empty()
+            && self.errors.is_empty()
     }
 
     /// The ID of the next batch.
@@ -167,6 +185,10 @@ impl Change {
 
     pub fn put_file(&mut self, known: KnownFile) {
         self.files.insert(known.file.name.clone(), known);
+    }
+
+    pub fn put_table(&mut self, table: MirroredTable) {
+        self.tables.insert(table.source.name.clone(), table);
     }
 
     pub fn errors(&self) -> &[ErrorRow] {
@@ -196,23 +218,31 @@ impl StateTable<'_> {
         let cursors = self.scan::<Cursor>(Some(transaction))?.into_iter().map(|cursor| (cursor.partition, cursor)).collect();
         let files =
             self.scan::<KnownFile>(Some(transaction))?.into_iter().map(|known| (known.file.name.clone(), known)).collect();
-        *state = State { totals, cursors, files };
+        let is_mirror = self.def.pipeline().is_some_and(stoa_columnstore::PipelineDef::is_mirror);
+        let tables = if is_mirror { self.scan::<MirroredTable>(Some(transaction))? } else { vec![] };
+        let tables = tables.into_iter().map(|table| (table.source.name.clone(), table)).collect();
+        *state = State { totals, cursors, files, tables };
         Ok(true)
     }
 
     /// Writes a change of the version that the transaction sees.
     pub fn write(&self, transaction: &mut dyn Transaction, change: &mut Change) -> Result<()> {
         if change.clears_errors {
-            self.clear_errors(transaction)?;
+            self.writes.delete_rows(self.def, &[(SHARD, 0), (KIND, ErrorRow::KIND)], transaction, self.cancel)?;
             change.totals.cleared = change.totals.errors - change.errors.len() as u64;
         }
         let removed = change.removed_cursors.iter().map(Entry::encode).chain(change.removed_files.iter().map(Entry::encode));
-        self.in_chunks(removed, &mut |rows| self.remove(transaction, rows))?;
-        let positions = change.cursors.values().map(Entry::encode).chain(change.files.values().map(Entry::encode));
-        self.in_chunks(positions.chain([change.totals.encode()]), &mut |rows| {
-            self.remove(transaction, rows)?;
-            transaction.insert(&self.def.name, rows).map(drop)
+        self.in_chunks(removed.chain(change.removed_tables.iter().map(Entry::encode)), &mut |rows| {
+            self.remove(transaction, rows)
         })?;
+        let positions = change.cursors.values().map(Entry::encode).chain(change.files.values().map(Entry::encode));
+        self.in_chunks(
+            positions.chain(change.tables.values().map(Entry::encode)).chain([change.totals.encode()]),
+            &mut |rows| {
+                self.remove(transaction, rows)?;
+                transaction.insert(&self.def.name, rows).map(drop)
+            },
+        )?;
         self.flush_errors(transaction, change)
     }
 
@@ -220,17 +250,6 @@ impl StateTable<'_> {
     pub fn flush_errors(&self, transaction: &mut dyn Transaction, change: &mut Change) -> Result<()> {
         let errors = std::mem::take(&mut change.errors);
         self.in_chunks(errors.iter().map(Entry::encode), &mut |rows| transaction.insert(&self.def.name, rows).map(drop))
-    }
-
-    fn clear_errors(&self, transaction: &mut dyn Transaction) -> Result<()> {
-        let mut addresses: Vec<u64> = vec![];
-        let key = [(SHARD, 0), (KIND, ErrorRow::KIND)];
-        self.writes.scan_state(self.def, &key, &[ROW_ADDRESS], Some(&*transaction), self.cancel, &mut |batch| {
-            let column = batch.column(0).as_primitive_opt::<UInt64Type>();
-            addresses.extend_from_slice(column.ok_or_else(|| rows::malformed(&"a row has no address"))?.values());
-            Ok(())
-        })?;
-        transaction.delete(&self.def.name, &addresses).map(drop)
     }
 
     fn scan<T: Entry>(&self, transaction: Option<&dyn Transaction>) -> Result<Vec<T>> {

@@ -1,4 +1,4 @@
-//! The columns of a state table, and the four kinds of its rows.
+//! The columns of a state table, and the five kinds of its rows.
 //!
 //! The key is `(shard, kind, name)`. The other attributes are a JSON object, so that a release can add one without altering every pipeline.
 
@@ -10,6 +10,7 @@ use arrow::datatypes::DataType;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use stoa_columnstore::{BitmapIndex, ColumnDef, TableDef, UniqueKey};
+use stoa_ingest::internal::mirror::{LogCursor, SourceTable};
 use stoa_ingest::{Origin, RejectKind, Rejected};
 
 use super::KnownFile;
@@ -76,6 +77,39 @@ pub(crate) struct Totals {
     /// The checksums of the notices that were reported.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notices: Vec<u64>,
+    /// The position of a mirror, once it has a slot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub log: Option<LogCursor>,
+    /// The tables of a mirror have shown one state of the source, so every later commit must.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_consistent: bool,
+}
+
+/// A table of a mirror.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct MirroredTable {
+    /// While a copy is due, this is the definition that the table in Stoa was made for.
+    pub source: SourceTable,
+    /// The last copy. `None` if one is due.
+    pub copy: Option<TableCopy>,
+    /// The source no longer has it.
+    pub is_missing: bool,
+}
+
+/// A finished copy of a source's table.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct TableCopy {
+    /// It includes the transactions before this position.
+    pub position: u64,
+    pub rows: u64,
+    pub time: i64,
+}
+
+impl MirroredTable {
+    /// Whether it is behind or ahead of a cursor.
+    pub fn is_copying(&self, cursor: Option<&LogCursor>) -> bool {
+        !self.is_missing && self.copy.is_none_or(|copy| copy.position > cursor.map_or(0, |cursor| cursor.position))
+    }
 }
 
 /// All files up to a name are processed.
@@ -212,6 +246,14 @@ impl Entry for KnownFile {
 
     fn key(&self) -> String {
         self.file.name.clone()
+    }
+}
+
+impl Entry for MirroredTable {
+    const KIND: i64 = 4;
+
+    fn key(&self) -> String {
+        self.source.name.clone()
     }
 }
 

@@ -16,7 +16,7 @@ use crate::ddl::schema::SchemaTransaction;
 use crate::names::kinds::Operation;
 use crate::names::same_name;
 use crate::names::temporary::unique_number;
-use crate::pipelines::{Pipeline, offsets, state};
+use crate::pipelines::{Pipeline, mirror, offsets, state};
 use crate::writes::Writes;
 use crate::{Error, PipelineAccess, Result};
 
@@ -35,9 +35,17 @@ pub(crate) fn create(
         Some(_) => return Err(Error::Invalid(format!("pipeline '{name}' already exists"))),
         None => {}
     }
+    if old.as_ref().is_some_and(|old| old.definition.is_mirror() != definition.is_mirror()) {
+        return Err(Error::Invalid(format!("pipeline '{name}' has another kind of source: use DROP PIPELINE first")));
+    }
+    if definition.is_mirror() {
+        let outcome = create_mirror(writes, name, entry(writes, definition, None)?, old.as_ref(), cancel)?;
+        return Ok(format!("pipeline {name} {outcome}"));
+    }
     let target = Operation::Modify.target(store, TableName::decode(&definition.table).table)?;
-    let new = draft(name, entry(writes, definition, &target)?)?;
-    validate(writes, &new)?.probe(&stoa_files::Cancel(cancel.flag().clone()))?;
+    let new = draft(name, entry(writes, definition, Some(&target))?)?;
+    validate(writes, &new)?;
+    Source::open(&new.source_spec(), &writes.names().source_access()?)?.probe(&stoa_files::Cancel(cancel.flag().clone()))?;
     // The source may be slow to answer, so the names are locked only now.
     let transaction = SchemaTransaction::begin(store, &[&key, &target.name], cancel)?;
     let version = |name: &str| store.table(name).map(|def| def.version());
@@ -49,6 +57,30 @@ pub(crate) fn create(
         offsets::survey(writes, &created, cancel);
     }
     Ok(format!("pipeline {name} {outcome}"))
+}
+
+/// A replacement keeps the slot and the tables, so that a mirror can follow its source to another address.
+fn create_mirror(
+    writes: &Writes,
+    name: &str,
+    mut entry: PipelineDef,
+    old: Option<&Pipeline>,
+    cancel: &CancelToken,
+) -> Result<&'static str> {
+    if let Some(PipelineDef { id, columns, state, .. }) = old.map(Pipeline::stored) {
+        let state = if *state == PipelineState::Running { PipelineState::Running } else { PipelineState::Stopped };
+        entry = PipelineDef { id: *id, columns: columns.clone(), state, ..entry };
+    }
+    let new = draft(name, entry)?;
+    validate(writes, &new)?;
+    let Some(old) = old else { return mirror::statements::create(writes, &new, cancel).map(|()| "created") };
+    redefine(writes, old, &new, cancel).map(|()| "replaced")
+}
+
+/// Gives a pipeline a valid definition that keeps its offsets.
+fn redefine(writes: &Writes, old: &Pipeline, new: &Pipeline, cancel: &CancelToken) -> Result<()> {
+    let store = || old.redefine(writes.store(), new.stored().clone()).and_then(|()| control::fence(writes, old, cancel));
+    if old.definition.is_mirror() { mirror::statements::redefine(writes, old, new, &store, cancel) } else { store() }
 }
 
 fn publish(
@@ -96,8 +128,8 @@ fn shares_offsets(kind: SourceKind, old: &str, new: &str) -> bool {
     }
 }
 
-/// The catalog entry of a new pipeline.
-fn entry(writes: &Writes, definition: &PipelineDefinition, target: &TableDef) -> Result<PipelineDef> {
+/// The catalog entry of a new pipeline. A mirror has no target.
+fn entry(writes: &Writes, definition: &PipelineDefinition, target: Option<&TableDef>) -> Result<PipelineDef> {
     let mut definition = definition.clone();
     definition.location = writes.names().source_access()?.resolve_location(definition.source, &definition.location)?;
     let zone = definition.zone_mut().take().unwrap_or_else(|| writes.cx().variables.zone());
@@ -106,8 +138,8 @@ fn entry(writes: &Writes, definition: &PipelineDefinition, target: &TableDef) ->
         sql: definition.stored_sql(),
         zone: zone.name(),
         secrets: definition.credentials.0.clone(),
-        target: target.name.clone(),
-        columns: if definition.has_field_list() { vec![] } else { Pipeline::implicit_columns(target) },
+        target: target.map(|target| target.name.clone()).unwrap_or_default(),
+        columns: target.filter(|_| !definition.has_field_list()).map(Pipeline::implicit_columns).unwrap_or_default(),
         definer: current_user(writes),
         state: PipelineState::Stopped,
     })
@@ -137,12 +169,14 @@ pub(crate) fn draft(name: &str, entry: PipelineDef) -> Result<Pipeline> {
 }
 
 /// Checks all that a background batch needs, without contacting the source.
-pub(crate) fn validate(writes: &Writes, pipeline: &Pipeline) -> Result<Source> {
+pub(crate) fn validate(writes: &Writes, pipeline: &Pipeline) -> Result<()> {
     let definer = pipeline.definer_session(&writes.cx().store)?;
     pipeline.check_privileges(definer.store())?;
-    let source = Source::open(&pipeline.source_spec(), &writes.names().source_access()?)?;
-    BatchPlan::new(&definer, pipeline)?;
-    Ok(source)
+    if pipeline.definition.is_mirror() {
+        return mirror::settings(writes, pipeline).map(drop);
+    }
+    Source::open(&pipeline.source_spec(), &writes.names().source_access()?)?;
+    BatchPlan::new(&definer, pipeline).map(drop)
 }
 
 pub(crate) fn alter(writes: &Writes, pipeline: &Pipeline, changes: &[AlterPipeline], cancel: &CancelToken) -> Result<()> {
@@ -162,9 +196,9 @@ pub(crate) fn alter(writes: &Writes, pipeline: &Pipeline, changes: &[AlterPipeli
         ));
     }
     let entry = PipelineDef { sql: definition.stored_sql(), secrets: definition.credentials.0.clone(), ..old };
-    validate(writes, &draft(&pipeline.name, entry.clone())?)?;
-    pipeline.redefine(writes.store(), entry)?;
-    control::fence(writes, pipeline, cancel)
+    let new = draft(&pipeline.name, entry)?;
+    validate(writes, &new)?;
+    redefine(writes, pipeline, &new, cancel)
 }
 
 pub(super) fn drop_pipeline(writes: &Writes, name: &str, if_exists: bool, cancel: &CancelToken) -> Result<String> {
@@ -173,15 +207,19 @@ pub(super) fn drop_pipeline(writes: &Writes, name: &str, if_exists: bool, cancel
     let Some(table) = store.table(&key) else {
         return if if_exists { Ok(format!("pipeline {name} does not exist, skipping")) } else { Err(Pipeline::missing(name)) };
     };
+    let mut warning = None;
     if let Some(entry) = table.pipeline() {
         store.deployment().check_pipeline(entry, PipelineAccess::Drop)?;
         // A leaf that misses the drop could still commit a batch. A pipeline that cannot be parsed has none.
         if let Ok(pipeline) = Pipeline::load(table.clone()) {
             control::stop(writes, &pipeline, true, cancel)?;
+            warning = mirror::statements::release_source(writes, &pipeline, cancel)?;
         }
     }
     store.drop_table(&key, false)?;
-    Ok(format!("pipeline {name} dropped"))
+    let Some(warning) = warning else { return Ok(format!("pipeline {name} dropped")) };
+    writes.cx().diagnostics.warn(warning.clone());
+    Ok(format!("pipeline {name} dropped; {warning}"))
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ mod ddl;
 mod located;
 mod on_leaves;
 pub(crate) mod plan;
-mod run;
+pub(crate) mod run;
 mod statements;
 mod test;
 mod transform;

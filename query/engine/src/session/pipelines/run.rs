@@ -1,10 +1,11 @@
-//! START PIPELINE ... FOREGROUND, and the services of a session that the runner needs: admission and scans of the state table.
+//! START PIPELINE ... FOREGROUND, and the services of a session that the runner needs: scans of its tables, and deletions.
 
-use arrow::array::RecordBatch;
-use stoa_columnstore::TableDef;
+use arrow::array::{AsArray, RecordBatch};
+use arrow::datatypes::UInt64Type;
+use stoa_columnstore::{RowSet, TableDef};
 use stoa_exec::CancelToken;
 use stoa_exec::internal::PreparedQuery;
-use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Field, Literal, Node, Plan, Query, ScanColumn, Value};
+use stoa_plan::{BinaryOp, ColumnId, DataType, Expr, Field, Literal, Node, Plan, Query, ROW_ADDRESS, ScanColumn, Value};
 
 use crate::names::view::table_info;
 use crate::pipelines::Pipeline;
@@ -28,7 +29,29 @@ pub(crate) fn foreground(writes: &Writes, pipeline: &Pipeline, batches: Option<u
     Ok(Outcome::Done(message))
 }
 
+/// The row addresses in the last column of a scan.
+pub(crate) fn addresses(rows: &RecordBatch) -> Result<&[u64]> {
+    let column = rows.columns().last().and_then(AsArray::as_primitive_opt::<UInt64Type>);
+    Ok(column.ok_or_else(|| stoa_exec::Error::Internal("a scan has no row addresses".into()))?.values())
+}
+
 impl Writes {
+    /// Deletes the rows that [`Writes::scan_state`] finds, and returns their number.
+    pub(crate) fn delete_rows(
+        &self,
+        def: &TableDef,
+        key: &[(u32, i64)],
+        transaction: &mut dyn Transaction,
+        cancel: &CancelToken,
+    ) -> Result<u64> {
+        let mut rows = RowSet::default();
+        self.scan_state(def, key, &[ROW_ADDRESS], Some(&*transaction), cancel, &mut |batch| {
+            rows.extend(addresses(&batch)?.iter().copied());
+            Ok(())
+        })?;
+        if rows.is_empty() { Ok(0) } else { transaction.delete_set(&def.name, &rows) }
+    }
+
     /// Streams columns of the rows that have these values in BIGINT columns, from a transaction or else from committed data.
     pub(crate) fn scan_state(
         &self,
@@ -59,13 +82,16 @@ impl Writes {
 }
 
 fn key_scan(def: &TableDef, key: &[(u32, i64)], ordinals: &[u32]) -> Query {
-    let field = |ordinal: u32| match def.columns.get(ordinal as usize) {
-        Some(column) => Field { id: ColumnId(ordinal), name: column.name.clone(), ty: column.logical_type(), nullable: false },
+    let info = table_info(def);
+    let field = |ordinal: u32| match info.columns.get(ordinal as usize) {
+        Some(column) => {
+            Field { id: ColumnId(ordinal), name: column.name.clone(), ty: column.ty.stored(), nullable: column.nullable }
+        }
         None => Field { id: ColumnId(def.columns.len() as u32), name: "$row".to_owned(), ty: DataType::UInt64, nullable: false },
     };
     let read = key.iter().map(|(ordinal, _)| ordinal).chain(ordinals);
     let columns = read.map(|&ordinal| ScanColumn { ordinal, field: field(ordinal) }).collect();
-    let mut plan = Plan::new(Node::Scan(table_info(def).scan(columns)));
+    let mut plan = Plan::new(Node::Scan(info.scan(columns)));
     for &(ordinal, value) in key {
         let left = Box::new(Expr::Column(ColumnId(ordinal), DataType::Int64));
         let right = Box::new(Expr::Literal(Literal { ty: DataType::Int64, value: Value::Int(value) }));

@@ -3,12 +3,13 @@
 use stoa_columnstore::PipelineState;
 use stoa_exec::CancelToken;
 use stoa_plan::names::TableName;
+use stoa_sql::internal::{MirrorAction, MirrorStatement};
 use stoa_sql::{Dialect, PipelineStatement, Zone};
 
 use super::{control, ddl, run, test};
 use crate::authorization::row_policies::check_unrestricted;
 use crate::outcome::text_table;
-use crate::pipelines::{Pipeline, offsets};
+use crate::pipelines::{Pipeline, mirror, offsets};
 use crate::session::Dispatcher;
 use crate::writes::Writes;
 use crate::{Error, Outcome, PipelineAccess, Result, count};
@@ -24,6 +25,17 @@ impl Dispatcher {
         let (writes, name) = self.pipeline_session(name, true, cancel)?;
         offsets::skip_file(&writes, &loadable(&writes, name)?, file, cancel)?;
         Ok(Outcome::Done(format!("pipeline {name} altered")))
+    }
+
+    pub(crate) fn run_mirror_statement(&self, statement: &MirrorStatement, cancel: &CancelToken) -> Result<Outcome> {
+        let (writes, name) = self.pipeline_session(&statement.name, true, cancel)?;
+        Ok(Outcome::Done(match &statement.action {
+            MirrorAction::Sync(timeout) => mirror::statements::sync(&writes, &visible(&writes, name)?, *timeout, cancel)?,
+            MirrorAction::Resync(table) => {
+                mirror::statements::resync(&writes, &loadable(&writes, name)?, table.as_deref(), cancel)?;
+                format!("pipeline {name} altered")
+            }
+        }))
     }
 
     /// A session on the database of a pipeline, and the pipeline's name in it.
@@ -106,14 +118,19 @@ fn execute(
         }
         PipelineStatement::Test { limit, .. } => {
             let pipeline = loadable()?;
+            if pipeline.definition.is_mirror() {
+                return Err(Error::Invalid("TEST PIPELINE does not apply to a POSTGRES source".into()));
+            }
             store.deployment().check_read(&pipeline.stored().target)?;
             check_unrestricted(store, &pipeline.stored().target, "TEST PIPELINE")?;
             return writes.with_pipeline_settings(&pipeline, || test::run(writes, &pipeline, *limit, cancel));
         }
         PipelineStatement::ShowCreate { .. } => {
             let pipeline = visible(writes, name)?;
-            let target = crate::existing(store, &pipeline.stored().target)?;
-            let mut definition = pipeline.definition_to_show(&target);
+            let mut definition = match pipeline.definition.is_mirror() {
+                true => pipeline.definition.clone(),
+                false => pipeline.definition_to_show(&*crate::existing(store, &pipeline.stored().target)?),
+            };
             let is_implied = |zone: &Zone| *zone == Zone::UTC && writes.cx().variables.zone() == Zone::UTC;
             *definition.zone_mut() = Zone::parse(&pipeline.stored().zone).ok().filter(|zone| !is_implied(zone));
             let text = definition.show_create(&pipeline.name, dialect);

@@ -145,10 +145,10 @@ pub(super) fn with_ids(program: &WriteProgram, host: &SessionHost<'_>, rows: Rec
     Ok(RecordBatch::try_new(rows.schema(), piece.columns).map_err(stoa_exec::Error::from)?)
 }
 
-type Chunks<'a> = dyn Iterator<Item = Result<RecordBatch>> + 'a;
+pub(crate) type Chunks<'a> = dyn Iterator<Item = Result<RecordBatch>> + 'a;
 
 /// A small batch goes to the log and the rows in memory, and a large one straight to segments.
-fn insert(
+pub(crate) fn insert(
     writes: &Writes,
     transaction: &mut dyn Transaction,
     def: &TableDef,
@@ -167,7 +167,7 @@ fn insert(
     transaction.bulk_insert(def, &mut held.into_iter().map(Ok).chain(chunks), ctx)
 }
 
-fn upsert(
+pub(crate) fn upsert(
     program: &WriteProgram,
     host: &SessionHost<'_>,
     mut target: Target<'_>,

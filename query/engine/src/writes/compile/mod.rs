@@ -165,7 +165,7 @@ impl<'a> Compiler<'a> {
     fn insert_draft<'i>(&self, insert: &'i Insert) -> Result<Draft<'i>> {
         let view = self.queries.view();
         // The rows are of the definition that was there before and is there now.
-        self.queries.names().existing(&insert.table)?.check_revision(self.def.revision())?;
+        self.queries.names().unlocked(&insert.table)?.check_revision(self.def.revision())?;
         let mut set_list = None;
         if insert.on_duplicate == OnDuplicate::Update {
             check_assigned(&self.def, &insert.assigned)?;

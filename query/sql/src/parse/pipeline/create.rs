@@ -31,13 +31,34 @@ pub(super) fn create(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<Pipel
     let (source, location) = source(cursor)?;
     let mut definition =
         PipelineDefinition { aggregator, native_types, zone, ..PipelineDefinition::new(source, location, lines.dialect) };
+    if definition.is_mirror() {
+        mirror_clauses(cursor, &mut definition)?;
+    } else {
+        clauses(cursor, &mut definition, lines)?;
+    }
+    Ok(PipelineStatement::Create { name, or_replace, if_not_exists, definition: Box::new(definition) })
+}
+
+fn mirror_clauses(cursor: &mut Cursor<'_>, definition: &mut PipelineDefinition) -> Result<(), SqlError> {
+    let (mut settings, mut into) = (vec![], None);
+    while into.is_none() || cursor.peek().is_some() {
+        if cursor.take_two("INTO", "TABLES") {
+            set_once(&mut into, (), "INTO TABLES")?;
+        } else if !settings::setting(cursor, &mut settings)? {
+            return Err(cursor.error("expected INTO TABLES, CONFIG, CREDENTIALS, BATCH_INTERVAL or RESOURCE POOL"));
+        }
+    }
+    settings.iter().try_for_each(|setting| definition.alter(setting))
+}
+
+fn clauses(cursor: &mut Cursor<'_>, definition: &mut PipelineDefinition, lines: &Lines<'_>) -> Result<(), SqlError> {
     let (mut settings, mut format) = (vec![], FormatClauses::default());
     while cursor.peek().is_some() {
         let is_known = settings::setting(cursor, &mut settings)?
             || format.take(cursor)?
-            || error_clause(cursor, &mut definition)?
-            || row_clause(cursor, &mut definition, lines)?
-            || stream::clause(cursor, &mut definition, lines)?
+            || error_clause(cursor, definition)?
+            || row_clause(cursor, definition, lines)?
+            || stream::clause(cursor, definition, lines)?
             || optimization_clause(cursor)?;
         if !is_known {
             return Err(cursor.error("expected a clause of CREATE PIPELINE"));
@@ -54,20 +75,21 @@ pub(super) fn create(cursor: &mut Cursor<'_>, lines: &Lines<'_>) -> Result<Pipel
     {
         return Err(SqlError::new("REPLACE cannot be combined with ON DUPLICATE KEY UPDATE"));
     }
-    stream::finish(&mut definition)?;
-    Ok(PipelineStatement::Create { name, or_replace, if_not_exists, definition: Box::new(definition) })
+    stream::finish(definition)
 }
 
-fn source(cursor: &mut Cursor<'_>) -> Result<(SourceKind, String), SqlError> {
-    let Some(kind) = [SourceKind::Fs, SourceKind::S3, SourceKind::Kafka].into_iter().find(|kind| cursor.take(kind.name())) else {
-        let word = cursor.peek_word().ok_or_else(|| cursor.error("expected FS, S3 or KAFKA"))?;
+/// A mirror has no kind.
+fn source(cursor: &mut Cursor<'_>) -> Result<(Option<SourceKind>, String), SqlError> {
+    let kind = [SourceKind::Fs, SourceKind::S3, SourceKind::Kafka].into_iter().find(|kind| cursor.take(kind.name()));
+    if kind.is_none() && !cursor.take("POSTGRES") {
+        let word = cursor.peek_word().ok_or_else(|| cursor.error("expected FS, S3, KAFKA or POSTGRES"))?;
         let mut error = SqlError::unsupported(format!("the pipeline source {word}")).placed(cursor.place());
-        error.message.push_str(": use FS, S3 or KAFKA");
+        error.message.push_str(": use FS, S3, KAFKA or POSTGRES");
         return Err(error);
-    };
+    }
     let location = string(cursor)?;
     check_no_properties(&location)?;
-    if kind != SourceKind::Fs || location.contains("://") {
+    if kind != Some(SourceKind::Fs) || location.contains("://") {
         check_address(&location)?;
     }
     Ok((kind, location))

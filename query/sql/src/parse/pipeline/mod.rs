@@ -6,10 +6,13 @@ mod format;
 mod settings;
 mod stream;
 
+use std::time::Duration;
+
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 
 use super::cursor::{Cursor, is_word};
 use super::delimited::string;
+use crate::statement::mirror::{MirrorAction, MirrorStatement};
 use crate::token::Lines;
 use crate::{PipelineStatement, SqlError, Statement};
 
@@ -24,7 +27,7 @@ pub(crate) fn begins(tokens: &[TokenWithSpan]) -> bool {
     if cursor.take("STOP") || cursor.take("TEST") || cursor.take_two("START", "ALL") {
         return true;
     }
-    let verbs = ["ALTER", "DROP", "START", "CLEAR", "PROFILE", "EXTRACT", "INFER", "DETACH"];
+    let verbs = ["ALTER", "DROP", "START", "SYNC", "CLEAR", "PROFILE", "EXTRACT", "INFER", "DETACH"];
     (cursor.take_two("SHOW", "CREATE") || verbs.iter().any(|verb| cursor.take(verb))) && cursor.take("PIPELINE")
 }
 
@@ -37,10 +40,10 @@ pub(super) fn statement(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<S
     let mut cursor = Cursor::new(&tokens);
     let verb = cursor.peek_word().unwrap_or_default();
     cursor.next();
-    if verb == "ALTER"
-        && let Some(skip) = skip_file(cursor.clone())?
+    if matches!(verb.as_str(), "ALTER" | "SYNC")
+        && let Some(statement) = separate_statement(&verb, cursor.clone())?
     {
-        return Ok(skip);
+        return Ok(statement);
     }
     let statement = match verb.as_str() {
         "CREATE" => create::create(&mut cursor, lines)?,
@@ -56,16 +59,22 @@ pub(super) fn statement(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<S
     Ok(Statement::Pipeline(Box::new(statement)))
 }
 
-/// The rest of `ALTER PIPELINE name SKIP FILE 'file'`, unless it is another form of ALTER.
-fn skip_file(mut cursor: Cursor<'_>) -> Result<Option<Statement>, SqlError> {
+/// The rest of SYNC, RESYNC or SKIP FILE, which are no [`PipelineStatement`]. `None` for another form of ALTER.
+fn separate_statement(verb: &str, mut cursor: Cursor<'_>) -> Result<Option<Statement>, SqlError> {
     cursor.expect("PIPELINE")?;
     let name = cursor.table()?;
-    if !cursor.take_two("SKIP", "FILE") {
+    let statement = if verb == "SYNC" {
+        let seconds = cursor.take("TIMEOUT").then(|| settings::count(&mut cursor, "TIMEOUT", 1)).transpose()?;
+        Statement::Mirror(Box::new(MirrorStatement { name, action: MirrorAction::Sync(seconds.map(Duration::from_secs)) }))
+    } else if cursor.take("RESYNC") {
+        let table = cursor.take("TABLE").then(|| cursor.name()).transpose()?;
+        Statement::Mirror(Box::new(MirrorStatement { name, action: MirrorAction::Resync(table) }))
+    } else if cursor.take_two("SKIP", "FILE") {
+        Statement::SkipPipelineFile { name, file: string(&mut cursor)? }
+    } else {
         return Ok(None);
-    }
-    let file = string(&mut cursor)?;
-    cursor.expect_end()?;
-    Ok(Some(Statement::SkipPipelineFile { name, file }))
+    };
+    cursor.expect_end().map(|()| Some(statement))
 }
 
 /// The rest of `verb PIPELINE ...`.
@@ -116,7 +125,7 @@ fn alter(cursor: &mut Cursor<'_>) -> Result<PipelineStatement, SqlError> {
     }
     settings::refuse_unsupported(cursor)?;
     if !cursor.take("SET") {
-        return Err(cursor.error("expected SET, SKIP FILE, DROP FILE or DROP ORPHAN FILES"));
+        return Err(cursor.error("expected SET, RESYNC, SKIP FILE, DROP FILE or DROP ORPHAN FILES"));
     }
     let mut changes = vec![];
     loop {

@@ -11,13 +11,14 @@ use crate::{Dialect, OnDuplicate, Source, SqlError, Statement, Zone, parse};
 
 /// SingleStore's default.
 const DEFAULT_BATCH_INTERVAL: Duration = Duration::from_millis(2500);
+const MIRROR_BATCH_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The clauses of CREATE PIPELINE.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PipelineDefinition {
     /// `AGGREGATOR`: the coordinator reads the source instead of the leaves.
     pub aggregator: bool,
-    /// The kind of source.
+    /// The kind of source. For a mirror of PostgreSQL, which [`SourceKind`] lacks, it is `Kafka`.
     pub source: SourceKind,
     /// The path, bucket or topic.
     pub location: String,
@@ -39,7 +40,7 @@ pub struct PipelineDefinition {
     pub on_duplicate: OnDuplicate,
     /// `SKIP ... ERRORS`.
     pub skip: PipelineSkip,
-    /// The target table.
+    /// The target table. It is empty for a mirror.
     pub table: String,
     /// The format. CSV has only the options that the statement sets.
     pub format: RecordFormat,
@@ -58,6 +59,7 @@ pub struct PipelineDefinition {
     /// The text after ON DUPLICATE KEY UPDATE.
     pub(crate) update: Option<String>,
     pub(crate) stream: StreamClauses,
+    pub(crate) is_mirror: bool,
 }
 
 /// The clauses for wrapped records and change streams.
@@ -126,6 +128,20 @@ impl PipelineDefinition {
         &mut self.zone
     }
 
+    /// Whether it follows the tables of another database.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_mirror(&self) -> bool {
+        self.is_mirror
+    }
+
+    /// The keyword of its source.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn source_name(&self) -> &'static str {
+        if self.is_mirror { "POSTGRES" } else { self.source.name() }
+    }
+
     /// Its clauses for wrapped records and change streams.
     #[doc(hidden)]
     #[must_use]
@@ -146,15 +162,16 @@ impl PipelineDefinition {
         self.fields = columns.iter().map(field).collect();
     }
 
-    /// A definition with default settings and no table yet.
-    pub(crate) fn new(source: SourceKind, location: String, dialect: Dialect) -> Self {
+    /// A definition with default settings and no table yet. Without a kind of source it is a mirror.
+    pub(crate) fn new(source: Option<SourceKind>, location: String, dialect: Dialect) -> Self {
         PipelineDefinition {
             aggregator: false,
-            source,
+            source: source.unwrap_or(SourceKind::Kafka),
+            is_mirror: source.is_none(),
             location,
             config: PipelineProperties::default(),
             credentials: PipelineProperties::default(),
-            batch_interval: DEFAULT_BATCH_INTERVAL,
+            batch_interval: if source.is_none() { MIRROR_BATCH_INTERVAL } else { DEFAULT_BATCH_INTERVAL },
             max_partitions_per_batch: None,
             max_offsets_per_batch_partition: None,
             resource_pool: None,
@@ -200,9 +217,15 @@ impl PipelineDefinition {
     /// If it does not apply to the source.
     pub fn alter(&mut self, change: &AlterPipeline) -> Result<(), SqlError> {
         match change {
+            AlterPipeline::MaxPartitionsPerBatch(_) if self.is_mirror() => {
+                return Err(SqlError::new("MAX_PARTITIONS_PER_BATCH does not apply to a POSTGRES source"));
+            }
+            AlterPipeline::StopOnError(false) if self.is_mirror() => {
+                return Err(SqlError::new("a POSTGRES pipeline cannot skip rows: see invalid_values in CONFIG"));
+            }
             AlterPipeline::BatchInterval(interval) => self.batch_interval = *interval,
             AlterPipeline::MaxPartitionsPerBatch(count) => self.max_partitions_per_batch = Some(*count),
-            AlterPipeline::MaxOffsetsPerBatchPartition(_) if self.source != SourceKind::Kafka => {
+            AlterPipeline::MaxOffsetsPerBatchPartition(_) if self.source != SourceKind::Kafka || self.is_mirror => {
                 return Err(SqlError::new("MAX_OFFSETS_PER_BATCH_PARTITION requires a KAFKA source"));
             }
             AlterPipeline::MaxOffsetsPerBatchPartition(count) => self.max_offsets_per_batch_partition = Some(*count),

@@ -41,11 +41,14 @@ impl Printer<'_> {
         let aggregator = if definition.aggregator { "AGGREGATOR " } else { "" };
         let mut lines = vec![
             format!("CREATE {aggregator}PIPELINE {}", backquote_identifier(name)),
-            format!("AS LOAD DATA {} {}", definition.source.name(), self.string(&definition.location)),
+            format!("AS LOAD DATA {} {}", definition.source_name(), self.string(&definition.location)),
         ];
         lines.extend((!definition.config.0.is_empty()).then(|| format!("CONFIG {}", self.string(&definition.config.to_json()))));
         lines.extend(has_credentials.then(|| format!("CREDENTIALS '{REDACTED}'")));
         self.settings(&mut lines);
+        if definition.is_mirror() {
+            return lines.join("\n") + "\nINTO TABLES";
+        }
         lines.push(format!("INTO TABLE {}", backquote_identifier(names::parted(&definition.table).1)));
         self.format(&definition.format, &mut lines);
         let stream = &definition.stream;
