@@ -98,6 +98,12 @@ have_seaweedfs() { [ -x "$tools/seaweedfs/bin/weed" ] || conda_install "$tools/s
 
 install_archive() { have_seaweedfs && pip_install "$tools/archive" pytest==9.2.0 PyMySQL==1.2.4 cryptography boto3==1.45.11; }
 
+install_mirror() {
+    have_postgresql && have openssl openssl &&
+        { [ -x "$tools/postgresql/bin/initdb" ] || conda_install "$tools/postgresql" postgresql=18.6; } &&
+        pip_install "$tools/mirror" pytest==9.2.0 PyMySQL==1.2.4 cryptography 'psycopg[binary]==3.3.11'
+}
+
 install_pipelines() {
     have_kafka_tools && have openssl openssl && have_seaweedfs &&
         have javac default-jdk-headless && have mvn maven && have_postgresql &&

@@ -136,6 +136,11 @@ step_archive() {
         "$tools/archive/bin/pytest" --quiet -p no:cacheprovider --basetemp "$work/archive" ci/archive/tests
 }
 
+step_mirror() {
+    STOA="$stoa" NEWEST_POSTGRESQL="$tools/postgresql/bin" PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=ci/pipelines/tests \
+        "$tools/mirror/bin/pytest" --quiet -p no:cacheprovider --basetemp "$work/mirror" ci/mirror/tests
+}
+
 step_views() {
     STOA="$stoa" PYTHONDONTWRITEBYTECODE=1 "$tools/views/bin/pytest" --quiet -p no:cacheprovider --basetemp "$work/views" ci/views/tests
 }

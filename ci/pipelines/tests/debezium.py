@@ -1,15 +1,9 @@
-"""PostgreSQL on loopback, and the events that Debezium captures from it. Running this file downloads Debezium."""
+"""The events that Debezium captures from PostgreSQL. Running this file downloads Debezium."""
 
-import glob
-import os
-import shutil
-import subprocess
-import tempfile
 from collections import defaultdict
-from contextlib import contextmanager
 from pathlib import Path
 
-from harness import HOST, Process, eventually, free_port
+from harness import HOST, Process, eventually
 from maven import JAVA, class_path
 
 VERSION = "3.3.1.Final"
@@ -20,35 +14,6 @@ ARTIFACTS = [
     f"io.debezium:debezium-connector-postgres:{VERSION}",
     "io.apicurio:apicurio-registry-utils-converter:2.6.13.Final",
 ]
-
-
-class PostgreSql:
-    def __init__(self):
-        self.programs = Path(shutil.which("initdb") or max(glob.glob("/usr/lib/postgresql/*/bin/initdb"))).resolve().parent
-        self.port = free_port()
-
-    def sql(self, text):
-        command = [self.programs / "psql", "-XAtq", "-vON_ERROR_STOP=1", f"-h{HOST}", f"-p{self.port}", "-Upostgres"]
-        return subprocess.run(command, input=text, stdout=subprocess.PIPE, text=True, check=True, timeout=120).stdout
-
-
-@contextmanager
-def postgresql():
-    # The server refuses to run as root.
-    server, user = PostgreSql(), "nobody" if os.getuid() == 0 else None
-    with tempfile.TemporaryDirectory() as data:
-        if user:
-            shutil.chown(data, user)
-
-        def run(program, *arguments):
-            subprocess.run([server.programs / program, "-D", data, *arguments], cwd=data, user=user, check=True, timeout=300)
-
-        run("initdb", "--no-sync", "--no-locale", "-EUTF8", "-Upostgres", "-Atrust")
-        run("pg_ctl", "start", "-l", "log", "-o", f"-F -h {HOST} -p {server.port} -k {data} -c wal_level=logical -c timezone=UTC")
-        try:
-            yield server
-        finally:
-            run("pg_ctl", "stop", "-m", "immediate")
 
 
 def capture(directory, server, statements):

@@ -7,8 +7,9 @@ import zlib
 from decimal import Decimal
 
 import pytest
-from debezium import capture, postgresql
+from debezium import capture
 from loading import Pipeline, serving
+from postgres import postgresql
 from registry import Registry
 from test_changes import send
 
