@@ -61,9 +61,9 @@ impl Review {
                     review.problem = review.problem.take().or_else(|| exposure(store, state, settings, &described.table));
                     review.notices.extend_from_slice(&described.notices);
                     if is_member {
-                        review.follow(store, old, described)
+                        review.follow(store, old, described);
                     } else {
-                        review.added.push(described.table.clone())
+                        review.added.push(described.table.clone());
                     }
                     mirrored.push(name);
                 }
