@@ -131,6 +131,22 @@ pub(crate) fn resync(writes: &Writes, pipeline: &Pipeline, table: Option<&str>, 
     if let Some(name) = table.filter(|name| !stored.targets().iter().any(|own| same_name(own, name))) {
         return Err(Error::Invalid(format!("pipeline '{}' does not mirror table '{name}'", pipeline.name)));
     }
+    let mut current = pipeline.clone();
+    while let Err(error) = schedule_copies(writes, &current, table, cancel) {
+        // The mirror changes its own definition when tables come and go.
+        let next = Pipeline::find(writes.store(), &pipeline.name)?;
+        if next.stored() == current.stored() || next.stored().id != stored.id {
+            return Err(error);
+        }
+        current = next;
+    }
+    if stored.is_restored_mirror() && table.is_none() {
+        current.redefine(writes.store(), PipelineDef { id: unique_number(), ..current.stored().clone() })?;
+    }
+    Ok(())
+}
+
+fn schedule_copies(writes: &Writes, pipeline: &Pipeline, table: Option<&str>, cancel: &CancelToken) -> Result<()> {
     Runner::new(writes, pipeline, Mode::Inspect).edit(cancel, &|state, change| {
         for (name, old) in &state.tables {
             if table.is_none_or(|table| same_name(table, name)) {
@@ -138,10 +154,7 @@ pub(crate) fn resync(writes: &Writes, pipeline: &Pipeline, table: Option<&str>, 
             }
         }
         Ok(())
-    })?;
-    // The new version also ends a copy that is in progress.
-    let id = if stored.is_restored_mirror() && table.is_none() { unique_number() } else { stored.id };
-    Pipeline::find(writes.store(), &pipeline.name)?.redefine(writes.store(), PipelineDef { id, ..stored.clone() })
+    })
 }
 
 /// Waits until the tables have all that the source had committed at the start.
