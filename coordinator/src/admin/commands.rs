@@ -46,7 +46,7 @@ impl ClusterAdmin {
     ) -> Result<Outcome> {
         let own = auth.database;
         let on = |database: &str| Cluster::named(database, auth.user, shared).with_principal(auth.principal.clone());
-        let store = || on(own);
+        let (store, restore) = (|| on(own), Job::RestoreRedundancy);
         let done = match command {
             AdminCommand::CreateDatabase { name, if_not_exists: true, .. }
             | AdminCommand::CreateCollatedDatabase { name, if_not_exists: true, .. }
@@ -73,7 +73,7 @@ impl ClusterAdmin {
             AdminCommand::RemoveCoordinator { address } => self.remove_coordinator(address)?,
             AdminCommand::KillQuery { query } => Sessions::of(&store()).run_kill(*query, KillScope::Query, cancel)?,
             AdminCommand::Rebalance { database, full } => self.move_copies(rebalance(*full), one(database), cancel)?,
-            AdminCommand::RestoreRedundancy { database } => self.move_copies(Job::RestoreRedundancy, one(database), cancel)?,
+            AdminCommand::RestoreRedundancy { database } => self.move_copies(restore, one(database), cancel)?,
             AdminCommand::SetRedundancy { database, redundancy } => self.set_redundancy(database, *redundancy, cancel)?,
             AdminCommand::ExplainSetRedundancy { database, redundancy } => return self.explain_redundancy(database, *redundancy),
             AdminCommand::SplitPartitions { database } => self.split_partitions(or(database, own), cancel)?,
@@ -91,9 +91,7 @@ impl ClusterAdmin {
             AdminCommand::ClearOrphans => return self.clear_orphans(false),
             AdminCommand::ExplainClearOrphans => return self.clear_orphans(true),
             AdminCommand::ExplainRebalance { database, full } => return self.explain_move(rebalance(*full), one(database)),
-            AdminCommand::ExplainRestoreRedundancy { database } => {
-                return self.explain_move(Job::RestoreRedundancy, one(database));
-            }
+            AdminCommand::ExplainRestoreRedundancy { database } => return self.explain_move(restore, one(database)),
             AdminCommand::ExplainRecover { leaves } => return self.explain_recover(leaves),
             AdminCommand::RebalanceStatus { database } => return self.show_moves(one(database)),
             AdminCommand::Leaves => return self.show_leaves(),

@@ -181,25 +181,25 @@ impl Dispatcher {
     }
 
     fn execute_by_kind(&self, statement: &Statement, cancel: &CancelToken, progress: &Progress, out: &mut Out<'_>) -> Result<()> {
-        let done = |message: String| Ok(Outcome::Done(message));
+        let (writes, done) = (self.writes(), |message: String| Ok(Outcome::Done(message)));
         let outcome = match statement {
             Statement::Query(query) => {
                 return self.invoke(&self.queries().compile_query(statement, query)?, cancel, progress, out);
             }
-            Statement::Explain { query, analyze, json } => explain::run(self.writes(), query, (*analyze, *json), cancel),
-            Statement::CreateTable(table) => done(create::create_table(self.writes(), table, cancel)?),
-            Statement::CreateTableAs { table, query } => done(create::create_table_as(self.writes(), table, query, cancel)?),
+            Statement::Explain { query, analyze, json } => explain::run(writes, query, (*analyze, *json), cancel),
+            Statement::CreateTable(table) => done(create::create_table(writes, table, cancel)?),
+            Statement::CreateTableAs { table, query } => done(create::create_table_as(writes, table, query, cancel)?),
             Statement::DropTable { names, if_exists } => {
                 done(drop_tables(self.store(), names, *if_exists, Disposal::Recycle, cancel)?)
             }
             Statement::DropTableCascade { names, if_exists, purge } => {
                 done(drop_cascade(self.store(), names, *if_exists, *purge, cancel)?)
             }
-            Statement::MaterializedView(statement) => done(materialized_views::run(self.writes(), statement, cancel)?),
-            Statement::RowPolicy(statement) => crate::ddl::row_policies::run(self.writes(), statement, cancel),
+            Statement::MaterializedView(statement) => done(materialized_views::run(writes, statement, cancel)?),
+            Statement::RowPolicy(statement) => crate::ddl::row_policies::run(writes, statement, cancel),
             Statement::Function(statement) => self.run_function_statement(statement, cancel),
             Statement::Accounts(statement) => self.run_about_accounts(statement, cancel),
-            Statement::Recycle(statement) => recycle::run(self.writes(), statement, cancel),
+            Statement::Recycle(statement) => recycle::run(writes, statement, cancel),
             Statement::Pipeline(statement) => self.run_pipeline_statement(statement, cancel),
             Statement::Mirror(statement) => self.run_mirror_statement(statement, cancel),
             Statement::SkipPipelineFile { name, file } => self.skip_pipeline_file(name, file, cancel),
@@ -207,43 +207,41 @@ impl Dispatcher {
             Statement::DropIndex { names, table, if_exists } => {
                 done(self.drop_indexes((names, table.as_deref(), *if_exists), cancel, progress)?)
             }
-            Statement::RenameTables(pairs) => done(alter::rename_tables(self.writes(), pairs, cancel)?),
+            Statement::RenameTables(pairs) => done(alter::rename_tables(writes, pairs, cancel)?),
             Statement::CreateView { name, if_not_exists: true, .. } if self.store().view(name).is_some() => {
                 done(format!("view {name} already exists, skipping"))
             }
-            Statement::CreateView { name, or_replace, query, .. } => {
-                done(views::create_view(self.writes(), name, query, *or_replace)?)
-            }
+            Statement::CreateView { name, or_replace, query, .. } => done(views::create_view(writes, name, query, *or_replace)?),
             Statement::CreateTemporaryView { name, or_replace, if_not_exists, query } => {
                 done(self.ddl().create_temporary_view(name, query, *or_replace, *if_not_exists)?)
             }
-            Statement::DropView { names, if_exists } => done(views::drop_views(self.writes(), names, *if_exists)?),
-            Statement::CreateSequence(sequence) => done(sequences::create_statement(self.writes(), sequence)?),
-            Statement::DropSequence { names, if_exists } => done(sequences::drop_statement(self.writes(), names, *if_exists)?),
+            Statement::DropView { names, if_exists } => done(views::drop_views(writes, names, *if_exists)?),
+            Statement::CreateSequence(sequence) => done(sequences::create_statement(writes, sequence)?),
+            Statement::DropSequence { names, if_exists } => done(sequences::drop_statement(writes, names, *if_exists)?),
             Statement::ShowTables => describe::show_tables(self.queries()),
             Statement::Show(show) => return show::run(self.queries(), show, cancel, progress, out),
             Statement::Use { database } => self.use_database(database).and_then(|()| done(format!("database is {database}"))),
             Statement::Describe { name } => describe::describe(self.queries(), name),
             Statement::DescribeFile(file) => describe::describe_file(self.queries(), file),
             Statement::DescribeQuery(query) => describe::describe_query(self.queries(), query),
-            Statement::Copy(copy) => done(copy::copy(self.writes(), copy, self.cx().client_dialect(), cancel)?),
+            Statement::Copy(copy) => done(copy::copy(writes, copy, self.cx().client_dialect(), cancel)?),
             Statement::Admin(command) => self.run_command(command, cancel, progress),
             Statement::WithUsers(command) => self.administer_with_users(command, cancel, progress),
             Statement::Archive(statement) => self.run_archive_statement(statement, cancel, progress),
             Statement::Insert(_) | Statement::Update(_) | Statement::Delete(_) | Statement::Merge(_) => {
-                return self.invoke(&run::invocation(self.writes(), statement)?, cancel, progress, out);
+                return self.invoke(&run::invocation(writes, statement)?, cancel, progress, out);
             }
             Statement::Begin { .. } | Statement::BeginIsolated { .. } => {
                 done(open::statement(self.transactions(), statement, cancel)?)
             }
             Statement::Commit | Statement::Rollback => done(self.transactions().complete_transaction(statement, cancel)?),
             Statement::Savepoint(savepoint) => done(open::savepoint(self.transactions(), savepoint)?),
-            Statement::Truncate { table } => done(truncate(self.writes(), table, cancel)?),
+            Statement::Truncate { table } => done(truncate(writes, table, cancel)?),
             Statement::Optimize { table, how } => done(optimize::run(self.queries(), table, *how, cancel)?),
             Statement::CheckTable { tables } => check_table::run(self.queries(), tables, cancel),
             Statement::ShowMergeStatus { table } => describe::show_merge_status(self.queries(), table.as_deref()),
-            Statement::Alter(alter) => done(alter::alter_table(self.writes(), alter, &Default::default(), cancel)?),
-            Statement::AlterKeys(alter, keys) => done(alter::alter_table(self.writes(), alter, keys, cancel)?),
+            Statement::Alter(alter) => done(alter::alter_table(writes, alter, &Default::default(), cancel)?),
+            Statement::AlterKeys(alter, keys) => done(alter::alter_table(writes, alter, keys, cancel)?),
             Statement::Settings(statement) => done(self.change_settings(statement, cancel)?),
             Statement::SetTimeZone { zone } => done(self.set_time_zone(zone)?),
             Statement::Session(of_session) => return self.run_of_session(of_session, cancel, progress, out),
