@@ -91,6 +91,7 @@ mod observed;
 mod on_disk;
 mod operations;
 mod ordered_indexes;
+mod orphans;
 mod paged_reads;
 mod parquet_files;
 mod parquet_pruning;

@@ -307,6 +307,13 @@ impl ClusterAdmin {
         Ok(())
     }
 
+    /// Deletes a copy that the catalog does not assign to its leaf. The leaf refuses that until its orders say the same, and one that
+    /// has just started has none.
+    pub(crate) fn drop_copy(&self, address: &str, database: &str, ordinal: u32) -> Result<()> {
+        self.order(&[address.to_owned()])?;
+        Ok(self.leaves.leaf(address)?.drop_partition(database, ordinal)?)
+    }
+
     /// A dropped database without contents is not worth keeping when its storage name or one of its leaves is needed.
     fn purge_if_empty(&self, database: &CatalogDatabase) -> Result<()> {
         let is_empty = database.tables.is_empty() && database.views.is_empty();

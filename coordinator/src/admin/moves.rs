@@ -319,8 +319,8 @@ impl ClusterAdmin {
                     (true, _) => "kept: the partition has no master that is online".to_owned(),
                     (false, true) => "to be removed".to_owned(),
                     (false, false) => {
-                        let removed = self.leaves.leaf(&leaf.address)?.drop_partition(&copy.database, copy.ordinal);
-                        removed.map_or_else(|failure| failure.to_string(), |()| "removed".to_owned())
+                        let removed = self.drop_copy(&leaf.address, &copy.database, copy.ordinal);
+                        removed.map_or_else(|error| error.to_string(), |()| "removed".to_owned())
                     }
                 };
                 let (host, port) = super::show::parts(&leaf.address);

@@ -53,12 +53,7 @@ impl Watch {
         let Some(leaf) = catalog.leaves.get(&leaf).map(|leaf| leaf.address.clone()) else { return };
         let (watch, database) = (self.clone(), database.to_owned());
         let drop = move || {
-            let dropped = watch
-                .shared
-                .admin
-                .order(std::slice::from_ref(&leaf))
-                .and_then(|()| Ok(watch.leaves.leaf(&leaf)?.drop_partition(&database, ordinal)?));
-            if let Err(error) = dropped {
+            if let Err(error) = watch.shared.admin.drop_copy(&leaf, &database, ordinal) {
                 // CLEAR ORPHAN DATABASES lists and removes it.
                 tracing::info!(leaf, database, ordinal, %error, "could not remove an unused copy: it remains as an orphan");
             }
