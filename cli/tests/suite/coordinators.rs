@@ -1,7 +1,7 @@
 //! Several coordinators: any of them serves, the leader decides, and losing a minority costs connections and nothing else.
 
 use std::fs;
-use std::process::{Command, Output};
+use std::process::Output;
 use std::time::{Duration, Instant};
 
 use stoa_client::{Cancelled, Client, Login, Options, Security};
@@ -29,12 +29,6 @@ fn fails(cluster: &Cluster, addresses: &str, statements: &str, what: &str) {
     });
 }
 
-/// Ends a node of the cluster by its process number, as a crash would.
-fn kill(cluster: &Cluster, node: usize) {
-    let killed = Command::new("kill").args(["-9", &cluster.pid(node)]).status().unwrap();
-    assert!(killed.success());
-}
-
 /// The node that leads, by its place in the cluster's record.
 pub fn leader(cluster: &Cluster, ask: &str) -> usize {
     wait_until("a coordinator leads", || {
@@ -59,7 +53,7 @@ fn any_coordinator_serves_and_a_minority_may_go() {
     let client = Client::connect(&options).unwrap();
     let first = leader(&cluster, &address[1]);
     assert_eq!(client.address(), address[0]);
-    kill(&cluster, 0);
+    cluster.signal(0, "KILL");
     // The client reconnects by itself; a call that finds the connection broken fails once at most.
     let rows = client.query("SELECT count(*) FROM t").or_else(|_| client.query("SELECT count(*) FROM t")).unwrap();
     assert_eq!(rows.batches.iter().map(arrow::array::RecordBatch::num_rows).sum::<usize>(), 1);
@@ -70,7 +64,7 @@ fn any_coordinator_serves_and_a_minority_may_go() {
     assert_eq!(ok(&cluster, &address[1], "SELECT sum(b) AS s FROM u"), "s\n9\n");
 
     // Without a majority nothing is changed, and what is there can be read.
-    kill(&cluster, 1);
+    cluster.signal(1, "KILL");
     fails(&cluster, &address[2], "CREATE TABLE w (a BIGINT)", "a majority of the coordinators");
     assert_eq!(ok(&cluster, &address[2], "SELECT sum(b) AS s FROM u"), "s\n9\n");
 
@@ -169,7 +163,7 @@ fn the_leader_sends_rows_back() {
     let leaf = cluster.address(3);
     cluster.ok("CREATE DATABASE gone PARTITIONS 4 REDUNDANCY 1");
     // The database is dropped while a leaf is away, which has its partitions still when it is back.
-    kill(&cluster, 3);
+    cluster.signal(3, "KILL");
     cluster.ok("DROP DATABASE gone PURGE");
     // Under its own name the leader would delete them by itself, because the database has a tombstone.
     let databases = cluster.path().join("leaf2/databases");

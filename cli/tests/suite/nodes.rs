@@ -5,11 +5,12 @@ use std::io::{BufRead, BufReader};
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::Mutex;
+use std::time::Duration;
 
 use serde_json::Value;
 use stoa_client::{Client, Login, Options, Security};
 use stoa_replication::internal::Periods;
-use stoa_testing::{satisfies, wait_until};
+use stoa_testing::{let_time_pass, satisfies, wait_until};
 
 use crate::binary::stoa;
 use crate::ports::Reserved;
@@ -97,18 +98,33 @@ impl Cluster {
 
     /// Stops all nodes, as an operator does.
     pub fn stop(&self) {
-        let stopped = stoa(&["cluster", "stop", "--dir", self.dir()]).output().unwrap();
+        let (mut command, mut ports) = (stoa(&["cluster", "stop", "--dir", self.dir()]), self.ports());
+        let mut stop = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+        // The nodes stop one by one. Another test could be given a port of the first before the last has stopped.
+        while stop.try_wait().unwrap().is_none() {
+            self.reserve(&mut ports);
+            let_time_pass("a free port is unprotected for this long", Duration::from_millis(1));
+        }
+        self.reserve(&mut ports);
+        let stopped = stop.wait_with_output().unwrap();
         assert!(stopped.status.success(), "{}", text(&stopped));
-        self.reserve_ports();
     }
 
     /// Keeps other tests from the ports of the nodes that do not run.
     pub fn reserve_ports(&self) {
+        self.reserve(&mut self.ports());
+    }
+
+    /// Reserves the ports that are free, and leaves the others in the list.
+    fn reserve(&self, ports: &mut Vec<u16>) {
+        ports.retain(|port| Reserved::port(*port).map(|port| self.reserved.lock().unwrap().push(port)).is_err());
+    }
+
+    fn ports(&self) -> Vec<u16> {
         let record = self.record();
         let nodes = record["nodes"].as_array().unwrap().iter();
         let addresses = nodes.flat_map(|node| ["address", "mysql", "console", "flight"].map(|port| node[port].as_str()));
-        let ports = addresses.flatten().map(|address| address.rsplit_once(':').unwrap().1.trim_end_matches('/').parse().unwrap());
-        self.reserved.lock().unwrap().extend(ports.filter_map(|port| Reserved::port(port).ok()));
+        addresses.flatten().map(|address| address.rsplit_once(':').unwrap().1.trim_end_matches('/').parse().unwrap()).collect()
     }
 
     /// Starts the nodes that do not run, at the addresses that they had.
