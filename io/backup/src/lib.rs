@@ -28,6 +28,7 @@ mod objects;
 mod progress;
 mod remote;
 mod remove;
+mod segment_uploads;
 mod table;
 mod transfer;
 mod written;
@@ -39,11 +40,12 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use object_store::path::Path;
 use object_store::{ObjectMeta, ObjectStore};
-use stoa_columnstore::{BackupContents, BackupSegment, BackupSource, Database, FetchFile, VerifiedFile};
+use stoa_columnstore::{BackupContents, BackupSegment, BackupSource, Database, FetchFile};
 use stoa_error::{Failure, FailureKind};
 
 use archive::point::Point;
 use progress::RestoreProgress;
+use segment_uploads::SegmentUploads;
 
 pub use check::Damage;
 pub use remote::document::get_document;
@@ -314,7 +316,7 @@ impl<'a> Place<'a> {
     /// If it cannot be read, or written here; [`Error::Cancelled`].
     pub fn copy(&self, source: &BackupSource, (backup, file): (&str, &str), full: bool) -> Result<Copied> {
         let (there, known) = (self.segments()?, self.written(file)?);
-        let mut copied = Copied::default();
+        let (mut copied, mut uploads) = (Copied::default(), SegmentUploads::new(self));
         let mut shown = Instant::now();
         for segment in source.files() {
             let found = there.get(&segment.name).filter(|found| found.length == segment.length);
@@ -327,27 +329,16 @@ impl<'a> Place<'a> {
                 self.write(backup, BEGUN, &self.still_begun(backup)?)?;
                 shown = Instant::now();
             }
-            self.copy_segment(&segment.name, &segment.open()?)?;
+            uploads.push(&segment.name, &segment.open()?)?;
             copied.files += 1;
             copied.bytes += segment.length;
         }
+        uploads.flush()?;
         if copied.files > 0 {
             self.note_written(file, &known, source)?;
         }
         self.finish(backup, file, &source.manifest()?)?;
         Ok(copied)
-    }
-
-    fn copy_segment(&self, name: &str, file: &VerifiedFile) -> Result<()> {
-        let mut left = file.bytes();
-        self.upload(&self.path(&["segments", name]), left.len() as u64, &mut |length| {
-            let part = left.split_off(..left.len().min(length as usize)).unwrap_or_default().to_vec();
-            // The object appears with its last part, and may replace one that earlier backups need.
-            if left.is_empty() {
-                file.confirm()?;
-            }
-            Ok(part)
-        })
     }
 
     /// Makes an empty data directory what it was in a backup; how many tables it has.

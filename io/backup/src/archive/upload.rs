@@ -12,13 +12,11 @@ use stoa_error::internal::NEW_TIMELINE;
 use super::head::{Chain, Chunk, LogSpan, Stream};
 use super::timeline::Timeline;
 use super::{DAMAGED, compress, encode};
-use crate::objects::SMALL_AT_ONCE;
+use crate::segment_uploads::SegmentUploads;
 use crate::{BEGUN, Error, Place, Result};
 
 /// Bytes of records in a chunk, and of chunks in an object, beyond which the next one begins.
 const CHUNK_BYTES: usize = 4 << 20;
-/// Segments up to this size are uploaded several at a time. One by one, the latency of a store could keep them from ever catching up.
-const SMALL_SEGMENT: usize = 1 << 20;
 /// A chain gets a new base after so many heads, which bounds the requests of a restore.
 const CHAIN_HEADS: u64 = 720;
 /// It also does after so many bytes of records, or after [`BASE_RATIO`] times the bytes of its base if that is more.
@@ -217,7 +215,7 @@ impl Uploader<'_> {
             place.wait_for_removals(&self.timeline.path(&announcement))?;
             (lengths, damaged) = (place.lengths(&paths)?, place.list(DAMAGED)?);
         }
-        let (mut small, mut marks) = (Vec::new(), Vec::new());
+        let (mut uploads, mut marks) = (SegmentUploads::new(place), Vec::new());
         for ((name, file), length) in files.iter().zip(lengths) {
             if (place.cancelled)() {
                 return Err(Error::Cancelled);
@@ -227,18 +225,10 @@ impl Uploader<'_> {
                 continue;
             }
             let Some(file) = open(file)? else { return Ok(false) };
-            if file.bytes().len() > SMALL_SEGMENT {
-                place.copy_segment(name, &file)?;
-            } else {
-                small.push((place.path(&["segments", name]), file.bytes().to_vec()));
-                file.confirm()?;
-            }
-            if small.len() == SMALL_AT_ONCE {
-                place.put_all(std::mem::take(&mut small))?;
-            }
+            uploads.push(name, &file)?;
             marks.extend(mark.cloned());
         }
-        place.put_all(small)?;
+        uploads.flush()?;
         place.delete_all(&marks)?;
         Ok(true)
     }
