@@ -6,6 +6,7 @@ mod archive;
 #[cfg(feature = "backup")]
 pub(crate) mod backups;
 mod load;
+mod pipeline_tables;
 mod recycle_bin;
 mod settings;
 mod tables;
@@ -18,6 +19,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use pipeline_tables::PipelineTables;
 use stoa_admin::{AdminCommand, ResourcePools};
 use stoa_columnstore::{
     AlterTable, CheckedSegments, Database, MergeStatus, Options, SchemaChange, StorageListing, StorageRequest, Table, TableDef,
@@ -68,6 +70,7 @@ pub struct Embedded {
     settings: Arc<SettingsFile>,
     source_access: SourceAccess,
     runs_pipelines: Arc<AtomicBool>,
+    pipeline_tables: Arc<PipelineTables>,
     pub(crate) names: Names,
     pub(crate) drop_retention: Duration,
     _expiry: Option<Arc<ExpiryThread>>,
@@ -124,6 +127,7 @@ impl Embedded {
             settings,
             source_access: SourceAccess::all(),
             runs_pipelines: Arc::default(),
+            pipeline_tables: Arc::default(),
             names,
             drop_retention,
             _expiry: None,
@@ -243,11 +247,8 @@ impl Store for Embedded {
     }
 
     fn pipeline_tables(&self) -> Vec<Arc<TableDef>> {
-        let mut tables = self.database.tables();
-        tables.retain(|table| {
-            table.def.pipeline().is_some() && !table.def.is_temporary() && self.names.own(table.name()).is_some()
-        });
-        tables.iter().map(|table| self.names.seen_def(&table.def)).collect()
+        let all = self.pipeline_tables.current(&self.database);
+        all.iter().filter(|def| self.names.own(&def.name).is_some()).map(|def| self.names.seen_def(def)).collect()
     }
 
     fn views(&self) -> Vec<(String, String)> {
