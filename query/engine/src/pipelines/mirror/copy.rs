@@ -14,7 +14,7 @@ use super::review::Review;
 use super::{Attempt, log_range, tables};
 use crate::ddl::schema::SchemaTransaction;
 use crate::pipelines::now;
-use crate::pipelines::state::{Change, MirroredTable, TableCopy};
+use crate::pipelines::state::{Change, MirroredTable, State, TableCopy};
 use crate::session::pipelines::write::insert;
 use crate::{Error, Result, Transaction, existing};
 
@@ -27,6 +27,13 @@ struct Job {
     /// The table that takes the rows.
     def: Arc<TableDef>,
     is_staged: bool,
+}
+
+/// Makes a copy of the selected tables due.
+pub(super) fn schedule(state: &State, change: &mut Change, selects: impl Fn(&MirroredTable) -> bool) {
+    for table in state.tables.values().filter(|table| selects(table)) {
+        change.put_table(MirroredTable { copy: None, ..table.clone() });
+    }
 }
 
 pub(super) fn run(attempt: &mut Attempt<'_>) -> Result<()> {
@@ -75,9 +82,7 @@ pub(super) fn run(attempt: &mut Attempt<'_>) -> Result<()> {
 /// Without a log, tables of an earlier snapshot cannot catch up with this one.
 fn restart(attempt: &mut Attempt<'_>) -> Result<()> {
     let mut change = attempt.runner.state.change();
-    for table in attempt.runner.state.tables.values().filter(|table| table.copy.is_some() && !table.is_missing) {
-        change.put_table(MirroredTable { copy: None, ..table.clone() });
-    }
+    schedule(&attempt.runner.state, &mut change, |table| table.copy.is_some() && !table.is_missing);
     if change.is_empty() { Ok(()) } else { attempt.commit(None, change) }
 }
 

@@ -21,10 +21,10 @@ use stoa_ingest::internal::mirror::{ChangeSource, Described, LogCursor, LogRange
 
 use super::planner::Mode;
 use super::runner::{Runner, Step, warning};
-use super::state::{Change, MirroredTable, State};
+use super::state::{Change, State};
 use super::{Pipeline, now};
 use crate::writes::Writes;
-use crate::{Error, Result, Transaction};
+use crate::{Error, Result, SourceAccess, Transaction};
 
 /// How often the catalog and the slot of a source are polled.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -96,14 +96,17 @@ pub(super) fn survey(runner: &Runner, cancel: &CancelToken) -> Result<()> {
 pub(super) fn step(runner: &mut Runner, cancel: &CancelToken) -> Result<Step> {
     let kept = runner.mirror.take();
     runner.revalidate(cancel)?;
-    let settings = settings(&runner.writes, &runner.pipeline)?;
-    if !settings.streams && !runner.state.tables.is_empty() && !is_copying(&runner.state) {
-        publish(runner, None);
-        return Ok(Step::default());
-    }
-    let mut mirror = match kept.filter(|mirror| mirror.version == runner.state.totals.version) {
-        Some(mirror) => runner.pipeline.check_privileges(mirror.writes.store()).map(|()| mirror)?,
-        None => Mirror::connect(runner, settings, cancel)?,
+    let is_complete = |settings: &Settings| !settings.streams && !runner.state.tables.is_empty() && !is_copying(&runner.state);
+    let mut mirror = match kept.filter(|mirror| mirror.version == runner.state.totals.version && !is_complete(&mirror.settings)) {
+        Some(mut mirror) => mirror.check_access(runner).map(|()| mirror)?,
+        None => {
+            let settings = settings(&runner.writes, &runner.pipeline)?;
+            if is_complete(&settings) {
+                publish(runner, None);
+                return Ok(Step::default());
+            }
+            Mirror::connect(runner, settings, cancel)?
+        }
     };
     let cancel = mirror.writes.transactions().limits().pooled(cancel);
     let mut attempt = Attempt { runner, mirror: &mut mirror, cancel: &cancel, began: Instant::now(), step: Step::default() };
@@ -119,11 +122,11 @@ pub(super) struct Mirror {
     /// The session that writes the tables.
     writes: Writes,
     settings: Settings,
+    /// The allow-list that was last found to cover the settings.
+    access: Option<SourceAccess>,
     source: Box<dyn ChangeSource>,
     /// `None` until the tables match the source's catalog.
-    follower: Option<Follower>,
-    /// Of the catalog that they match.
-    digest: String,
+    following: Option<Following>,
     /// The version of the state that all this is valid for.
     version: u64,
     /// Where a run in the foreground ends.
@@ -134,6 +137,13 @@ pub(super) struct Mirror {
     pub is_resuming: bool,
 }
 
+/// The stream of a mirror whose tables match the source's catalog.
+struct Following {
+    follower: Follower,
+    /// Of that catalog.
+    digest: String,
+}
+
 impl Mirror {
     fn connect(runner: &Runner, settings: Settings, cancel: &CancelToken) -> Result<Mirror> {
         if settings.streams && runner.pipeline.stored().is_restored_mirror() {
@@ -142,19 +152,28 @@ impl Mirror {
         }
         let (writes, mut source) = (runner.writing_session()?, open(&settings, cancel)?);
         let goal = (settings.streams && runner.mode == Mode::Foreground).then(|| source.emit_marker()).transpose()?;
-        let (digest, committed) = (String::new(), Instant::now());
         Ok(Mirror {
             writes,
             settings,
+            access: None,
             source,
-            follower: None,
-            digest,
+            following: None,
             version: 0,
             goal,
             polled: None,
-            committed,
+            committed: Instant::now(),
             is_resuming: true,
         })
+    }
+
+    /// The allow-list and the definer's privileges can change while a mirror is connected.
+    fn check_access(&mut self, runner: &Runner) -> Result<()> {
+        let access = Some(runner.writes.names().source_access()?);
+        if self.access != access {
+            settings(&runner.writes, &runner.pipeline)?;
+            self.access = access;
+        }
+        runner.pipeline.check_privileges(self.writes.store())
     }
 }
 
@@ -169,27 +188,27 @@ struct Attempt<'a> {
 
 impl Attempt<'_> {
     fn run(&mut self) -> Result<()> {
-        let Some(mut follower) = self.mirror.follower.take() else {
+        let Some(mut following) = self.mirror.following.take() else {
             self.step.has_backlog = true;
             return self.reconcile();
         };
         let timeout = if self.mirror.goal.is_some() { Duration::from_millis(50) } else { Duration::ZERO };
         let is_poll_due = self.mirror.polled.is_none_or(|(time, _)| time.elapsed() >= POLL_INTERVAL);
-        let is_current = match follower.wait(timeout)? || is_poll_due {
-            true => self.admitted(|attempt| attempt.follow(&mut follower, is_poll_due))?,
+        let is_current = match following.follower.wait(timeout)? || is_poll_due {
+            true => self.admitted(|attempt| attempt.follow(&mut following, is_poll_due))?,
             false => true,
         };
         if is_poll_due {
             self.mirror.polled = Some((Instant::now(), self.mirror.source.slot_status()?));
         }
         let position = self.runner.state.totals.log.as_ref().map_or(0, |cursor| cursor.position);
-        let applied = if is_current { follower.position() } else { position };
+        let applied = if is_current { following.follower.position() } else { position };
         let slot = self.mirror.polled.and_then(|(_, slot)| slot);
         self.mirror.is_resuming &= slot.is_none_or(|slot| applied < slot.end);
         publish(self.runner, slot.map(|slot| (slot, applied)));
         self.step.has_backlog |=
             !is_current || self.mirror.goal.is_some_and(|goal| position < goal || is_copying(&self.runner.state));
-        self.mirror.follower = is_current.then_some(follower);
+        self.mirror.following = is_current.then_some(following);
         Ok(())
     }
 
@@ -228,8 +247,8 @@ impl Attempt<'_> {
     }
 
     /// Applies a batch. Returns false if the follower is outdated, and nothing was applied.
-    fn follow(&mut self, follower: &mut Follower, is_poll_due: bool) -> Result<bool> {
-        let mut batch = Batch::default();
+    fn follow(&mut self, following: &mut Following, is_poll_due: bool) -> Result<bool> {
+        let (follower, mut batch) = (&mut following.follower, Batch::default());
         follower.read(self, &mut batch, Until::Drained)?;
         let (state, position) = (&self.runner.state, follower.position());
         let stored = state.totals.log.as_ref().map_or(0, |cursor| cursor.position);
@@ -241,7 +260,7 @@ impl Attempt<'_> {
             return Ok(true);
         }
         let (digest, mut change) = (self.mirror.source.digest(&batch.transactions)?, state.change());
-        if digest != self.mirror.digest || batch.unfit.is_some() {
+        if digest != following.digest || batch.unfit.is_some() {
             let review = Review::of(
                 &*self.runner.store,
                 &self.runner.pipeline,
@@ -257,7 +276,7 @@ impl Attempt<'_> {
             }
             follower.adopt(&review.tables);
             review.record(state, &mut change);
-            self.mirror.digest = digest;
+            following.digest = digest;
         }
         if is_due || !change.is_empty() {
             follower.flush(self, &mut batch)?;
@@ -282,7 +301,7 @@ impl Attempt<'_> {
             "a mirrored table differs from the log: copying it again"
         );
         let mut change = self.runner.state.change();
-        change.put_table(MirroredTable { copy: None, ..self.runner.state.tables[name].clone() });
+        copy::schedule(&self.runner.state, &mut change, |table| table.source.name == name);
         self.commit(None, change)
     }
 
@@ -292,7 +311,7 @@ impl Attempt<'_> {
         if let Some((cursor, range)) = log_range(&self.runner.state) {
             change.totals.log = Some(LogCursor { timeline: self.mirror.source.verify(cursor, range)?, ..cursor.clone() });
         }
-        let found = self.describe_published()?;
+        let (found, digest) = self.describe_published()?;
         let review = Review::of(&*self.runner.store, &self.runner.pipeline, &self.runner.state, &self.mirror.settings, &found);
         if let Some(problem) = &review.problem {
             return Err(Error::Invalid(problem.clone()));
@@ -314,18 +333,20 @@ impl Attempt<'_> {
         if self.runner.state.tables.values().any(|table| table.copy.is_none() && !table.is_missing) {
             return copy::run(self);
         }
-        self.mirror.follower = self.mirror.settings.streams.then(|| Follower::open(self)).transpose()?;
+        if self.mirror.settings.streams {
+            self.mirror.following = Some(Following { follower: Follower::open(self)?, digest });
+        }
         Ok(())
     }
 
-    /// Publishes the tables that can be mirrored, and no others.
-    fn describe_published(&mut self) -> Result<Vec<Described>> {
-        let Mirror { source, settings, digest, .. } = &mut *self.mirror;
+    /// Publishes the tables that can be mirrored, and no others. Returns all tables, and the digest from before their description.
+    fn describe_published(&mut self) -> Result<(Vec<Described>, String)> {
+        let Mirror { source, settings, .. } = &mut *self.mirror;
         loop {
-            *digest = source.digest(&[])?;
+            let digest = source.digest(&[])?;
             let found = source.describe()?;
             if !settings.streams || !source.publish(&fit_tables(&found))? {
-                return Ok(found);
+                return Ok((found, digest));
             }
         }
     }

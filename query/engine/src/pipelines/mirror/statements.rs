@@ -7,14 +7,13 @@ use stoa_exec::CancelToken;
 use stoa_ingest::internal::mirror::{Described, Settings};
 
 use super::review::Review;
-use super::{open, settings, tables};
+use super::{copy, open, settings, tables};
 use crate::names::same_name;
 use crate::names::temporary::unique_number;
 use crate::pipelines::backoff::Fault;
 use crate::pipelines::planner::Mode;
 use crate::pipelines::runner::Runner;
-use crate::pipelines::state::{self, MirroredTable};
-use crate::pipelines::{Pipeline, statuses};
+use crate::pipelines::{Pipeline, state, statuses};
 use crate::writes::Writes;
 use crate::{Error, Result, wait};
 
@@ -148,11 +147,7 @@ pub(crate) fn resync(writes: &Writes, pipeline: &Pipeline, table: Option<&str>, 
 
 fn schedule_copies(writes: &Writes, pipeline: &Pipeline, table: Option<&str>, cancel: &CancelToken) -> Result<()> {
     Runner::new(writes, pipeline, Mode::Inspect).edit(cancel, &|state, change| {
-        for (name, old) in &state.tables {
-            if table.is_none_or(|table| same_name(table, name)) {
-                change.put_table(MirroredTable { copy: None, ..old.clone() });
-            }
-        }
+        copy::schedule(state, change, |old| table.is_none_or(|table| same_name(table, &old.source.name)));
         Ok(())
     })
 }
