@@ -104,6 +104,13 @@ install_mirror() {
         pip_install "$tools/mirror" pytest==9.2.0 PyMySQL==1.2.4 cryptography 'psycopg[binary]==3.3.11'
 }
 
+install_lake() {
+    have_seaweedfs && have javac default-jdk-headless && have mvn maven &&
+        pip_install "$tools/lake" pytest==9.2.0 PyMySQL==1.2.4 cryptography boto3==1.45.11 pyarrow==27.0.0 'pyiceberg[sql-sqlite]==0.12.0' \
+            pyiceberg-core==0.10.1 deltalake==1.8.0 pyspark==4.1.4 &&
+        PYTHONPATH=ci/pipelines/tests "$tools/lake/bin/python" -B ci/lake/tests/spark.py
+}
+
 install_pipelines() {
     have_kafka_tools && have openssl openssl && have_seaweedfs &&
         have javac default-jdk-headless && have mvn maven && have_postgresql &&

@@ -141,6 +141,11 @@ step_mirror() {
         "$tools/mirror/bin/pytest" --quiet -p no:cacheprovider --basetemp "$work/mirror" ci/mirror/tests
 }
 
+step_lake() {
+    STOA="$stoa" WEED="$tools/seaweedfs/bin/weed" PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=ci/pipelines/tests \
+        "$tools/lake/bin/pytest" --quiet -p no:cacheprovider --basetemp "$work/lake" ci/lake/tests
+}
+
 step_views() {
     STOA="$stoa" PYTHONDONTWRITEBYTECODE=1 "$tools/views/bin/pytest" --quiet -p no:cacheprovider --basetemp "$work/views" ci/views/tests
 }
