@@ -42,6 +42,8 @@ class History:
 
     def record(self, action, rows, metadata=None, snapshot=None, milliseconds=None):
         if any(step.snapshot == snapshot for step in self.steps):
+            if metadata is None:
+                return
             snapshot = milliseconds = None
         if BALLAST in rows.column_names:
             rows, self.has_ballast = rows.drop_columns(BALLAST), True

@@ -11,9 +11,10 @@ from values import BALLAST, Batches
 
 def own_rows(table):
     rows = pa.table(QueryBuilder().register("t", table).execute("SELECT * FROM t").read_all())
-    # The query returns views and dictionaries.
-    schema = pa.schema(table.schema().to_arrow())
-    return pa.Table.from_pylist(rows.to_pylist(), schema)
+    # In the protocol and in Spark, an empty partition value is NULL. deltalake returns it as an empty string.
+    partitions = table.metadata().partition_columns
+    rows = [row | {name: None for name in partitions if row[name] == ""} for row in rows.to_pylist()]
+    return pa.Table.from_pylist(rows, pa.schema(table.schema().to_arrow()))
 
 
 def random_history(partitions, others, history, seed):
@@ -38,8 +39,7 @@ def random_history(partitions, others, history, seed):
         else:
             table.create_checkpoint()
         table = DeltaTable(history.table)
-        if table.version() != history.steps[-1].snapshot:
-            history.record(action, own_rows(table), snapshot=table.version())
+        history.record(action, own_rows(table), snapshot=table.version())
 
 
 HISTORIES = {

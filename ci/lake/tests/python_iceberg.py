@@ -104,7 +104,8 @@ def partitions(history, seed):
 
 def imported(history, seed):
     """Files without field IDs, which need the table's name mapping."""
-    table = Table(history, seed, PORTABLE | NESTED)
+    # pyiceberg reads a NULL list of structs as an empty one.
+    table = Table(history, seed, PORTABLE | {name: NESTED[name] for name in ("st", "m")})
     for number, change in enumerate(CHANGES[:3]):
         path, rows = history.table / f"imported{number}.parquet", table.batch()
         pq.write_table(rows.select(rows.column_names[::-1]), path)

@@ -25,7 +25,7 @@ def classic(spark, history, seed):
     table = Delta(spark, history, seed)
     settings = {"delta.checkpointInterval": 3, "delta.enableChangeDataFeed": "true", "delta.dataSkippingNumIndexedCols": 14}
     table.create(f"{PRIMITIVES}, tiny TINYINT, short SMALLINT, {NESTED}", "", settings)
-    for write in (table.insert, table.insert, table.update, table.insert, table.merge):
+    for write in (table.insert, table.insert, table.update, table.merge, table.insert):
         write()
     table.run("OPTIMIZE $t")
     table.run("RESTORE TABLE $t TO VERSION AS OF 2")

@@ -4,8 +4,9 @@ import json
 
 import pyarrow as pa
 import pytest
-from assertions import assert_filter, assert_table
-from deltalake import write_deltalake
+from assertions import assert_filter, assert_rows, assert_table
+from deltalake import DeltaTable, write_deltalake
+from python_delta import own_rows
 from small_tables import SmallDelta, ids
 
 CHECKPOINTED = ["python_delta_by_time", "spark_delta_classic", "spark_delta_partitions", "spark_delta_mapping_name", "spark_delta_inline"]
@@ -113,3 +114,11 @@ def test_missing_statistics(server, tmp_path, statistics):
 def test_inexact_bounds(server, tmp_path, values, kind, condition):
     write_deltalake(tmp_path, pa.table({"id": [0, 1], "x": pa.array(values).cast(kind)}))
     assert_filter(server, f"delta_scan('{tmp_path}')", condition, [1])
+
+
+def test_special_partition_values(server, tmp_path):
+    """An empty string means NULL."""
+    write_deltalake(tmp_path, pa.table({"id": range(6), "s": ["", None, "null", "50%", "a/b=c d+e", "日本語"]}), partition_by=["s"])
+    expected = own_rows(DeltaTable(tmp_path))
+    assert_rows(server, f"SELECT * FROM delta_scan('{tmp_path}')", expected)
+    assert_filter(server, f"delta_scan('{tmp_path}')", "s IS NULL", [0, 1])

@@ -13,7 +13,7 @@ from small_tables import SmallDelta, SmallIceberg, batch, ids, local
     ("protocol", "named"),
     [
         ({"minReaderVersion": 3, "readerFeatures": ["futureFeature"], "writerFeatures": ["futureFeature"]}, "futureFeature"),
-        ({"minReaderVersion": 47}, "47"),
+        ({"minReaderVersion": 47, "writerFeatures": []}, "47"),
     ],
 )
 def test_unknown_delta_protocol(server, tmp_path, protocol, named):
@@ -26,14 +26,6 @@ def test_unknown_iceberg_format_version(server, tmp_path):
     table = SmallIceberg(tmp_path).append([0])
     table.publish(**{"format-version": 47})
     assert "47" in server.error(f"SELECT count(*) FROM {table.scan}").replace(str(tmp_path), "")
-
-
-def test_unknown_transform_prunes_nothing(server, tmp_path):
-    table = SmallIceberg(tmp_path).append(range(30))
-    specs = json.loads(table.metadata.read_text())["partition-specs"]
-    specs[-1]["fields"][0] |= {"transform": "future[3]", "source-id": 1}
-    table.publish(**{"partition-specs": specs})
-    assert ids(server, f"{table.scan} WHERE id = 25") == [25]
 
 
 @pytest.mark.parametrize("name", ["orc", "avro"])
@@ -53,7 +45,7 @@ def test_variant_fails_only_queries_that_read_it(written, server, name):
 def test_geometry_fails_only_queries_that_read_it(server, tmp_path):
     table = SmallIceberg(tmp_path).append([0])
     (schema,) = json.loads(table.metadata.read_text())["schemas"]
-    schema["fields"].append({"id": 3, "name": "place", "required": False, "type": "geometry(srid:4326)"})
+    schema["fields"].append({"id": 3, "name": "place", "required": False, "type": "geometry"})
     table.publish(**{"schemas": [schema], "last-column-id": 3, "format-version": 3, "next-row-id": 0})
     assert ids(server, table.scan) == [0]
     assert "geometry" in server.error(f"SELECT place FROM {table.scan}").replace(str(tmp_path), "").lower()

@@ -11,6 +11,7 @@ from deltalake import write_deltalake
 from pyiceberg.catalog.sql import SqlCatalog
 from seaweed import BUCKET
 from small_tables import batch, create_iceberg, ids
+from values import BALLAST_BYTES
 
 NAMES = ["spark_iceberg_on_s3_v2", "spark_iceberg_on_s3_v3", "spark_delta_mapping_id", "spark_delta_v2_checkpoints_json", "python_delta_by_string"]
 
@@ -83,6 +84,22 @@ def test_no_request_for_a_pruned_file(write, condition, reader, s3, proxy, tmp_p
     assert not [path for path in paths if "prefix=" in path and "_delta_log" not in path and ".metadata.json" not in path], paths
     if write is small_iceberg and condition == "part = 3":
         assert len({path for path in paths if path.endswith("-m0.avro")}) == 1, paths
+
+
+def test_unread_columns_are_not_fetched(uploaded, start, s3, proxy):
+    """The Delta table has gained columns since its ballast was written."""
+    client, sizes = Session(start(env=variables(s3, proxy.endpoint) | {"STOA_FILES": f"s3://{BUCKET}/spark"})), []
+
+    def respond(request, forward=proxy.respond):
+        response = forward(request)
+        sizes.append(len(response[2]))
+        return response
+
+    proxy.respond = respond
+    for name in (NAMES[0], NAMES[2]):
+        sizes.clear()
+        client.query(f"SELECT sum(id), max(n) FROM {uploaded(name).scan()}")
+        assert sum(sizes) < BALLAST_BYTES / 2
 
 
 def test_manifests_are_cached(reader, s3, proxy, tmp_path):

@@ -18,7 +18,7 @@ def test_copy_and_join(written, name, client):
     assert_rows(client, f"SELECT * FROM {name}", rows)
     client.query(f"DELETE FROM {name} WHERE id < 20 OR id > 70")
     expected = [value for value in rows["id"].to_pylist() if 20 <= value <= 70]
-    assert ids(client, f"{history.scan()} l JOIN {name} USING (id)") == expected
+    assert ids(client, f"{history.scan()} l JOIN (SELECT DISTINCT id FROM {name}) r USING (id)") == expected
     assert ids(client, f"{history.scan()} l WHERE id IN (SELECT id FROM {name})") == expected
 
 
@@ -69,4 +69,6 @@ def test_nested_columns_are_json_without_native_types(written, server, name):
     history = written(name)
     server.query("SET native_types = OFF")
     assert [row[1].upper() for row in server.query(f"DESCRIBE SELECT st, items, m FROM {history.scan()}")[1]] == ["JSON"] * 3
-    assert_rows(server, f"SELECT id, items, m FROM {history.scan()}", history.rows().select(["id", "items", "m"]))
+    plain = f"'{history.directory}/expected/{history.steps[-1].rows}'"
+    found, wanted = (server.query(f"SELECT id, st, items, m FROM {source} ORDER BY id") for source in (history.scan(), plain))
+    assert found == wanted
