@@ -71,6 +71,7 @@ pub mod internal {
     pub use crate::connection::Connection;
     pub use crate::progress::RestoreProgress;
     pub use crate::remote::document::post_form;
+    pub use crate::remote::iceberg::{CatalogError, RestCatalog};
     pub use crate::table::OpenManifest;
 }
 

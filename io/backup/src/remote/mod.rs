@@ -4,6 +4,7 @@
 
 pub mod bucket;
 pub(crate) mod document;
+pub(crate) mod iceberg;
 mod s3;
 mod source_client;
 mod web;

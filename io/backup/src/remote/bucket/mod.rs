@@ -17,7 +17,7 @@ use reqwest::header::{CONTENT_RANGE, ETAG, HeaderMap, HeaderValue, IF_MATCH, RAN
 use reqwest::{Client, StatusCode};
 use url::Url;
 
-use super::{wait, with_reason};
+use super::{wait, wait_unless, with_reason};
 pub use config::{AccessKeys, BucketConfig};
 use response::Response;
 pub use response::{ListedObject, Page};
@@ -150,13 +150,29 @@ impl Bucket {
     }
 
     async fn attempt(&self, url: &Url, headers: &HeaderMap, limit: usize) -> Result<Response> {
-        let signature = self.sign(url).await?;
+        let signature = self.sign(url, "s3", &self.region).await?;
         let request = self.client.get(url.clone()).headers(signature).headers(headers.clone());
         Response::receive(request.send().await.map_err(network)?, limit).await
     }
 
+    /// The headers that authenticate a GET to another AWS service with the same credentials, by default in the same region.
+    pub(super) fn sign_for(
+        self: Arc<Self>,
+        url: &Url,
+        service: &str,
+        region: Option<&str>,
+        cancelled: &dyn Fn() -> bool,
+    ) -> Result<HeaderMap> {
+        if self.credentials.is_none() {
+            return Err(BucketError::Denied("the server has no AWS credentials".into()));
+        }
+        let (url, service, region) = (url.clone(), service.to_owned(), region.unwrap_or(&self.region).to_owned());
+        let signed = wait_unless(cancelled, async move { Ok(self.sign(&url, &service, &region).await) });
+        signed.map_err(|error| BucketError::Unavailable(error.to_string()))?
+    }
+
     /// The headers that authenticate a GET.
-    async fn sign(&self, url: &Url) -> Result<HeaderMap> {
+    async fn sign(&self, url: &Url, service: &str, region: &str) -> Result<HeaderMap> {
         let Some(provider) = &self.credentials else { return Ok(HeaderMap::new()) };
         // The provider's error may quote a token.
         let unavailable = |_| BucketError::Unavailable("cannot obtain the credentials of the server's AWS role".into());
@@ -167,14 +183,14 @@ impl Bucket {
         }
         let mut request = HttpRequest::new(HttpRequestBody::empty());
         *request.uri_mut() = url.as_str().parse().map_err(|_| invalid("the request URL is invalid or too long"))?;
-        let signer = AwsAuthorizer::new(&keys, "s3", &self.region).with_request_payer(self.requester_pays);
+        let signer = AwsAuthorizer::new(&keys, service, region).with_request_payer(self.requester_pays);
         signer.try_authorize(&mut request, None).map_err(invalid)?;
         Ok(std::mem::take(request.headers_mut()))
     }
 }
 
 /// Percent-encodes all but the unreserved characters, as Signature Version 4 requires.
-fn escape(text: &str) -> String {
+pub(super) fn escape(text: &str) -> String {
     let form: String = url::form_urlencoded::byte_serialize(text.as_bytes()).collect();
     form.replace('+', "%20").replace('*', "%2A").replace("%7E", "~")
 }
