@@ -108,8 +108,11 @@ impl Queries<'_, '_> {
         clauses::of_select(select)?;
         let rows = self.top(select, order_by, rows)?;
         let is_nested = std::mem::replace(&mut self.variables.is_nested, true) || !self.scopes.stack.is_empty();
+        // In the body of a function, `database()` is that of the function.
+        let database = || (self.namespace.views == 0).then(|| self.namespace.catalog.session().database)?;
+        let wanted = wanted::of_select(select, &database);
         // Queries in this FROM have a WHERE of their own.
-        let around = std::mem::replace(&mut self.context.wanted, wanted::of_select(select));
+        let around = std::mem::replace(&mut self.context.wanted, wanted);
         self.context.wanted.0.retain(|(name, _)| !self.scopes.is_argument(&Ident::new(name), self.namespace.views));
         let mentions = std::mem::replace(&mut self.context.mentions, Mentions::of(select, order_by));
         let source = self.from(&select.from);
