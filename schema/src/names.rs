@@ -12,6 +12,7 @@ const DATABASE_SEPARATOR: char = '\u{2}';
 const TAG_SEPARATOR: char = '\u{1}';
 const DROPPED_PREFIX: &str = "\u{1}#dropped:";
 const ACCOUNTS: &str = "\u{1}#accounts";
+const CATALOG: &str = "\u{1}#catalog";
 const INGEST_KEYS: &str = "\u{1}#ingest";
 const FUNCTION_PREFIX: &str = "\u{1}#function:";
 const GLOBAL_KEY_PREFIX: &str = "\u{1}#key:";
@@ -93,6 +94,7 @@ impl<'a> TableName<'a> {
             | LocalName::GlobalKey(_)
             | LocalName::Function(_)
             | LocalName::IngestKeys
+            | LocalName::Catalog
             | LocalName::Accounts => false,
         }
     }
@@ -101,7 +103,15 @@ impl<'a> TableName<'a> {
     #[doc(hidden)]
     #[must_use]
     pub fn needs_version_5(self) -> bool {
-        matches!(self.local(), LocalName::Function(_) | LocalName::Accounts)
+        matches!(self.local(), LocalName::Function(_) | LocalName::Accounts | LocalName::Catalog)
+    }
+
+    /// Whether a lookup could find [`LocalName::Catalog`] under this name, however it is spelled or qualified.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_catalog_entry(self) -> bool {
+        let last = self.table.len().checked_sub(CATALOG.len()).and_then(|at| self.table.get(at..));
+        last.is_some_and(|last| last.eq_ignore_ascii_case(CATALOG))
     }
 
     /// Whether it is in the namespace of pipelines, which statements on tables and views cannot use.
@@ -215,6 +225,8 @@ pub enum LocalName<'a> {
     IngestKeys,
     /// The entry of a data directory's users and roles, which is stored among the views.
     Accounts,
+    /// The entry of a database whose tables are those of an Iceberg catalog. It is stored among the views, and contains secrets.
+    Catalog,
 }
 
 impl<'a> LocalName<'a> {
@@ -243,6 +255,7 @@ impl<'a> LocalName<'a> {
         match key.split_once(TAG_SEPARATOR) {
             Some(_) if key == INGEST_KEYS => LocalName::IngestKeys,
             Some(_) if key == ACCOUNTS => LocalName::Accounts,
+            Some(_) if key == CATALOG => LocalName::Catalog,
             Some(("", number)) => DroppedName::decode(key).map_or(LocalName::Displaced(number), LocalName::Dropped),
             Some((name, tag)) => LocalName::Temporary { name, tag },
             None if key.is_empty() => LocalName::Database,
@@ -265,6 +278,7 @@ impl<'a> LocalName<'a> {
             LocalName::Function(name) => format!("{FUNCTION_PREFIX}{name}"),
             LocalName::IngestKeys => INGEST_KEYS.to_owned(),
             LocalName::Accounts => ACCOUNTS.to_owned(),
+            LocalName::Catalog => CATALOG.to_owned(),
         }
     }
 }
@@ -284,7 +298,7 @@ pub fn shown(text: &str) -> Cow<'_, str> {
 /// A text that contains keys, without the tags of the temporary ones.
 #[must_use]
 pub fn without_tags(text: &str) -> String {
-    let text = text.replace(PIPELINE_PREFIX, "pipeline ").replace(GLOBAL_KEY_PREFIX, "global key ");
+    let text = text.replace(PIPELINE_PREFIX, "pipeline ").replace(GLOBAL_KEY_PREFIX, "global key ").replace(CATALOG, "catalog");
     let text = text.replace(FUNCTION_PREFIX, "function ").replace(INGEST_KEYS, "idempotency keys").replace(ACCOUNTS, "accounts");
     let mut parts = text.split(TAG_SEPARATOR);
     let first = parts.next().unwrap_or_default().to_owned();

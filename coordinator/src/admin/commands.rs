@@ -55,10 +55,11 @@ impl ClusterAdmin {
                 format!("database {name} already exists, skipping")
             }
             AdminCommand::CreateDatabase { name, partitions, redundancy, asynchronous, .. } => {
-                self.create_database(name, *partitions, *redundancy, *asynchronous, None)?
+                self.create_database(name, *partitions, *redundancy, *asynchronous, super::Initial::default())?
             }
             AdminCommand::CreateCollatedDatabase { name, partitions, redundancy, asynchronous, collation, .. } => {
-                self.create_database(name, *partitions, *redundancy, *asynchronous, Some(collation))?
+                let initial = super::Initial { collation: Some(collation), catalog: None };
+                self.create_database(name, *partitions, *redundancy, *asynchronous, initial)?
             }
             AdminCommand::SetCollation { database, collation } => self.set_collation(database, collation)?,
             AdminCommand::DropDatabase { name, if_exists: true } if self.catalog().resolve(name).is_err() => {

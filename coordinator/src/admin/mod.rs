@@ -228,17 +228,17 @@ impl ClusterAdmin {
     }
 
     /// Makes a database; without partitions or copies, 0, it has those that are usual.
-    fn create_database(
+    pub(crate) fn create_database(
         &self,
         name: &str,
         partitions: u32,
         redundancy: u8,
         asynchronous: bool,
-        collation: Option<&str>,
+        initial: Initial<'_>,
     ) -> Result<String> {
         self.raise_feature_level();
         let (stored, _claims) = self.claim_new_database(name)?;
-        self.add_database(&stored, name, partitions, redundancy, asynchronous, collation)
+        self.add_database(&stored, name, partitions, redundancy, asynchronous, initial)
     }
 
     /// The same under a storage name that the caller has claimed.
@@ -249,7 +249,7 @@ impl ClusterAdmin {
         partitions: u32,
         redundancy: u8,
         asynchronous: bool,
-        collation: Option<&str>,
+        Initial { collation, catalog }: Initial<'_>,
     ) -> Result<String> {
         let _changing = self.changing.lock();
         let leaves = self.catalog().leaves.values().filter(|leaf| leaf.state == LeafState::Online).count();
@@ -264,7 +264,11 @@ impl ClusterAdmin {
         });
         let is_ignored = collate.as_ref().is_some_and(|collate| collate.level() > self.catalog().feature_level);
         let rename = (stored != name).then(|| Command::RenameDatabase { from: stored.to_owned(), to: name.to_owned() });
-        let more: Vec<Command> = collate.filter(|_| !is_ignored).into_iter().chain(rename).collect();
+        let entry = catalog.map(|text| {
+            let name = stoa_plan::names::LocalName::Catalog.encode();
+            Command::CreateView { database: stored.to_owned(), name, sql: text.to_owned(), or_replace: false }
+        });
+        let more: Vec<Command> = collate.filter(|_| !is_ignored).into_iter().chain(entry).chain(rename).collect();
         if !more.is_empty() {
             command = Command::Batch([vec![command], more].concat());
         }
@@ -385,6 +389,15 @@ impl ClusterAdmin {
         freshness::publish(self);
         Ok(())
     }
+}
+
+/// What a new database has from its first commit on.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Initial<'a> {
+    /// Its default collation.
+    pub collation: Option<&'a str>,
+    /// The entry of the Iceberg catalog that has its tables.
+    pub catalog: Option<&'a str>,
 }
 
 /// The name of a table that is being made; free again when this is dropped.

@@ -86,7 +86,7 @@ fn load_new_database(shared: &Shared, source: &BackupDatabase<'_>, name: &str, c
     let admin = &*shared.admin;
     let ((stored, _claims), hidden) = (admin.claim_new_database(name)?, hidden_name(name));
     let run = || {
-        admin.add_database(&stored, &hidden, 0, 0, false, None)?;
+        admin.add_database(&stored, &hidden, 0, 0, false, super::Initial::default())?;
         let layout = load(admin, &Cluster::internal(&stored, shared), source, &hidden, cancel)?;
         // Excludes a purge, which identifies the database by its storage name.
         let _steady = admin.steady();
@@ -239,7 +239,10 @@ fn check_features(catalog: &Catalog, definitions: &Definitions) -> Result<()> {
     }
     if definitions.needs_version_5() {
         catalog
-            .require(FeatureLevel::V2, "a function, a global key, a unique key on JSON or a collation of version 2")
+            .require(
+                FeatureLevel::V2,
+                "a function, an Iceberg catalog, a global key, a unique key on JSON or a collation of version 2",
+            )
             .map_err(invalid)?;
     }
     Ok(())

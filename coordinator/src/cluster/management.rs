@@ -129,6 +129,10 @@ impl ClusterStore for Cluster {
         Ok(self.allow_lists().files)
     }
 
+    fn node_file_access(&self, _: &stoa_engine::FileAccess) -> Result<stoa_engine::FileAccess> {
+        Ok(stoa_engine::FileAccess::Below(self.allow_lists().files))
+    }
+
     fn leaves_have_files(&self, share: &[u8]) -> bool {
         let ask = || -> Result<bool> {
             let leaves: Vec<String> = self.readable()?.placement()?.into_keys().collect();

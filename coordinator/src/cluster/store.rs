@@ -20,6 +20,7 @@ use stoa_exec::{
     stream_query_on,
 };
 use stoa_plan::distribute::Net;
+use stoa_plan::names::{LocalName, TableName};
 use stoa_plan::{Query, TableStatistics};
 use stoa_rpc::internal::DdlStep;
 use stoa_sql::Optimize;
@@ -28,7 +29,7 @@ use super::ddl::{LeaderLease, StagedTable};
 use super::elsewhere::plain;
 use super::transaction::ClusterTransaction;
 use super::{Cluster, key_tables};
-use crate::admin::TableClass;
+use crate::admin::{Initial, TableClass};
 
 impl Store for Cluster {
     fn table(&self, name: &str) -> Option<Arc<TableDef>> {
@@ -73,7 +74,19 @@ impl Store for Cluster {
             Some((other, name)) => (other.view().ok()?, name.to_lowercase()),
             None => (self.view().ok()?, self.key(name)),
         };
-        database.views.get(&key).map(|(_, text)| text.clone())
+        database.views.get(&key).filter(|_| !TableName::decode(&key).is_catalog_entry()).map(|(_, text)| text.clone())
+    }
+
+    fn catalog_entry(&self, database: &str) -> Option<String> {
+        let catalog = self.shared.admin.catalog();
+        catalog.resolve(database).ok()?.views.get(&LocalName::Catalog.encode()).map(|(_, text)| text.clone())
+    }
+
+    fn create_catalog_database(&self, name: &str, entry: &str) -> Result<()> {
+        // Its leaves scan the files, so it gets the usual partitions.
+        self.shared.admin.create_database(name, 0, 0, false, Initial { catalog: Some(entry), ..Initial::default() })?;
+        crate::admin::freshness::publish(&self.shared.admin);
+        Ok(())
     }
 
     fn tables(&self) -> Vec<Arc<TableDef>> {

@@ -283,6 +283,15 @@ pub trait ClusterStore {
         self.file_folders().map(FileAccess::Below)
     }
 
+    /// The same without the FILE privilege, for tables on which privileges are granted.
+    ///
+    /// # Errors
+    /// As [`ClusterStore::file_access`], for a store that cannot tell the two apart.
+    #[doc(hidden)]
+    fn node_file_access(&self, of_session: &FileAccess) -> Result<FileAccess> {
+        self.file_access(of_session)
+    }
+
     /// The source of a scan whose rows only the session's process has.
     #[doc(hidden)]
     fn local_scan_source(&self) -> ScanSource {

@@ -18,6 +18,8 @@ use crate::{Error, Result};
 
 /// The database that every data directory has.
 pub const FIRST: &str = "stoa";
+/// The text of the entry of a database without a collation.
+const ENTRY_TEXT: &str = "SELECT 1";
 
 /// A definition whose table and sequences have other names.
 #[must_use]
@@ -168,6 +170,19 @@ pub(crate) fn create(database: &Arc<Database>, name: &str, if_not_exists: bool, 
     Ok(format!("database {name} created"))
 }
 
+/// CREATE DATABASE ... FROM ICEBERG.
+pub(crate) fn create_with_catalog(database: &Arc<Database>, name: &str, catalog: &str) -> Result<()> {
+    check_new_name(database, name)?;
+    let entries = [(entry_key(name), ENTRY_TEXT), (qualified(name, &LocalName::Catalog.encode()), catalog)];
+    Ok(database.commit_schema(&entries.map(|(name, text)| SchemaChange::CreateView { name, sql: text.to_owned() }))?)
+}
+
+/// The text of a database's [`LocalName::Catalog`] entry. The first database has one if that of a catalog was restored into it.
+pub(crate) fn catalog_entry(database: &Database, name: &str) -> Option<String> {
+    let name = TableName { database: Some(name).filter(|name| *name != FIRST), table: &LocalName::Catalog.encode() };
+    if name.is_dropped() { None } else { database.view(&name.encode()) }
+}
+
 /// ALTER DATABASE ... COLLATE.
 pub(crate) fn set_collation(database: &Arc<Database>, name: &str, collation: &str) -> Result<String> {
     check(database, &entry_key(name))?;
@@ -195,9 +210,8 @@ fn write_entry(database: &Arc<Database>, name: &str, collation: Option<&str>) ->
 }
 
 pub(crate) fn store_entry(database: &Arc<Database>, name: &str, collation: Option<Collation>) -> Result<()> {
-    const TEXT: &str = "SELECT 1";
-    let text = collation.map(|collation| collation.declare(TEXT));
-    Ok(database.create_view(&entry_key(name), text.as_deref().unwrap_or(TEXT), true)?)
+    let text = collation.map(|collation| collation.declare(ENTRY_TEXT));
+    Ok(database.create_view(&entry_key(name), text.as_deref().unwrap_or(ENTRY_TEXT), true)?)
 }
 
 pub(crate) fn check_new_name(database: &Database, name: &str) -> Result<()> {

@@ -259,7 +259,15 @@ impl Store for Embedded {
     fn view(&self, name: &str) -> Option<String> {
         let name = self.names.kept(name);
         databases::check_view_name(&name).ok()?;
-        self.database.view(&name)
+        self.database.view(&name).filter(|_| !stoa_plan::names::TableName::decode(&name).is_catalog_entry())
+    }
+
+    fn catalog_entry(&self, database: &str) -> Option<String> {
+        databases::catalog_entry(&self.database, database)
+    }
+
+    fn create_catalog_database(&self, name: &str, entry: &str) -> Result<()> {
+        databases::create_with_catalog(&self.database, name, entry)
     }
 
     fn database_name(&self) -> &str {

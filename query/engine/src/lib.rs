@@ -31,6 +31,8 @@ mod given_tables;
 mod history;
 mod information_schema;
 mod ingest_error;
+mod lake_catalogs;
+mod lake_tables;
 mod lock_wait;
 mod memory;
 mod names;

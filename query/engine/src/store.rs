@@ -62,6 +62,21 @@ pub trait Store: Send + Sync {
         self.views().into_iter().find(|(view, _)| view.eq_ignore_ascii_case(name)).map(|(_, text)| text)
     }
 
+    /// The text of a database's [`LocalName::Catalog`] entry. It contains secrets, so [`Store::view`] does not find it.
+    #[doc(hidden)]
+    fn catalog_entry(&self, _database: &str) -> Option<String> {
+        None
+    }
+
+    /// Creates a database with such an entry, in one commit.
+    ///
+    /// # Errors
+    /// If the name is taken or invalid.
+    #[doc(hidden)]
+    fn create_catalog_database(&self, _name: &str, _entry: &str) -> Result<()> {
+        Err(Error::Known(stoa_error::Cause::NotSupported, "this store does not support Iceberg catalogs".into()))
+    }
+
     /// The database whose tables have plain names here, in lower case. Names of others are [`stoa_plan::names::qualified`].
     fn database_name(&self) -> &str;
 

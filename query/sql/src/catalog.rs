@@ -116,6 +116,19 @@ pub trait Catalog: Send + Sync {
     fn streamed_table(&self, _name: &str, _wanted: &Wanted) -> Result<Option<TableInfo>, SqlError> {
         Ok(None)
     }
+    /// Whether a name is in a database whose tables only [`Catalog::external_table`] knows.
+    #[doc(hidden)]
+    fn is_external(&self, _name: &str) -> bool {
+        false
+    }
+    /// A table of such a database. Finding it takes a request, so the binder checks the privilege first.
+    ///
+    /// # Errors
+    /// If the request fails.
+    #[doc(hidden)]
+    fn external_table(&self, _name: &str) -> Result<Option<TableInfo>, SqlError> {
+        Ok(None)
+    }
     /// The current value of a session variable.
     ///
     /// # Errors

@@ -14,6 +14,7 @@ pub use crate::parameters::Parameters;
 pub use crate::parse::functions::awaits_function_end;
 pub use crate::statement::accounts::{AccountOptions, AccountStatement, Identified, Privileges, Roles, UserClause};
 pub use crate::statement::archive::{ArchiveStatement, RestoreTarget, shown_keep};
+pub use crate::statement::catalog_database::{CatalogDatabase, IcebergCatalog};
 pub use crate::statement::function::{
     FunctionAction, FunctionDefinition, FunctionParameter, FunctionStatement, ValueType, function_name, shown_function,
 };

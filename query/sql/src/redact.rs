@@ -3,7 +3,7 @@
 use sqlparser::tokenizer::Token;
 
 use crate::dialect::StoredSql;
-use crate::parse::pipeline;
+use crate::parse::{catalog_database, pipeline};
 use crate::token::is_word;
 use crate::{SqlError, token};
 
@@ -16,7 +16,7 @@ pub fn redact_statement(sql: &str) -> String {
     let StoredSql { text: sql, dialect, .. } = StoredSql::decode(sql);
     let tokens = token::lex(sql, dialect).unwrap_or_default();
     let (mut redacted, mut end, mut is_sensitive) = (String::new(), None, false);
-    let (is_pipeline, mut awaits_properties) = (pipeline::begins(&tokens), false);
+    let (has_properties, mut awaits_properties) = (pipeline::begins(&tokens) || catalog_database::may_begin(&tokens), false);
     for token in tokens.iter().filter(|token| !matches!(token.token, Token::Whitespace(_))) {
         if end.replace(token.span.end).is_some_and(|end| end != token.span.start) {
             redacted.push(' ');
@@ -24,7 +24,7 @@ pub fn redact_statement(sql: &str) -> String {
         let text = token.token.to_string();
         // The argument of these clauses may be in double quotes, and a secret in CONFIG may have a misspelled key.
         if token.token != Token::Eq {
-            let is_clause = is_pipeline && ["CONFIG", "CREDENTIALS"].iter().any(|word| is_word(Some(&token.token), word));
+            let is_clause = has_properties && ["CONFIG", "CREDENTIALS"].iter().any(|word| is_word(Some(&token.token), word));
             if std::mem::replace(&mut awaits_properties, is_clause) && text.ends_with(['\'', '"', '$']) {
                 redacted += "'***'";
                 continue;
@@ -41,7 +41,7 @@ pub fn redact_statement(sql: &str) -> String {
     redacted
 }
 
-/// Whether a text may contain the credentials of a pipeline. It is not parsed, because mistyped statements contain credentials too.
+/// Whether a text may contain the credentials of a pipeline or catalog. It is not parsed, because mistyped statements contain credentials too.
 #[must_use]
 pub fn has_credentials(text: &str) -> bool {
     let upper = text.to_ascii_uppercase();
@@ -53,7 +53,8 @@ pub fn has_credentials(text: &str) -> bool {
         return true;
     }
     // Most statements end here, without being split into words.
-    if !upper.contains("PIPELINE") && !upper.contains("LOAD") && !upper.contains("ALTER") {
+    let names_iceberg = upper.contains("ICEBERG");
+    if !names_iceberg && !upper.contains("PIPELINE") && !upper.contains("LOAD") && !upper.contains("ALTER") {
         return false;
     }
     let words = || upper.split(|c: char| !c.is_alphanumeric() && c != '_').filter(|word| !word.is_empty());
@@ -63,7 +64,7 @@ pub fn has_credentials(text: &str) -> bool {
             ("CREATE" | "REPLACE" | "AGGREGATOR" | "ALTER", "PIPELINE")
                 | ("DATA", "S3" | "KAFKA" | "FS")
                 | ("SET", "CONFIG" | "CREDENTIALS")
-        )
+        ) || names_iceberg && matches!(pair, ("CREATE", "DATABASE" | "SCHEMA"))
     };
     let has_user =
         || upper.split(['\'', '"']).any(|part| part.contains(':') && !part.contains("<-") && part.rfind('@') > part.find(':'));

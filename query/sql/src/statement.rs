@@ -3,6 +3,7 @@
 mod access;
 pub(crate) mod accounts;
 pub(crate) mod archive;
+pub(crate) mod catalog_database;
 mod change;
 mod copy;
 mod create;
@@ -262,6 +263,9 @@ pub enum Statement {
     /// `SYNC PIPELINE` or `ALTER PIPELINE ... RESYNC`.
     #[doc(hidden)]
     Mirror(Box<mirror::MirrorStatement>),
+    /// `CREATE DATABASE ... FROM ICEBERG`.
+    #[doc(hidden)]
+    CatalogDatabase(Box<catalog_database::CatalogDatabase>),
 }
 
 /// What is done with a savepoint of a transaction, which has a name.
@@ -356,6 +360,7 @@ impl Statement {
             | Statement::DescribeFile(_)
             | Statement::DescribeQuery(_)
             | Statement::WithUsers(_)
+            | Statement::CatalogDatabase(_)
             | Statement::Archive(_)
             | Statement::LeaveOut { .. }
             | Statement::Kill { .. }
@@ -382,6 +387,7 @@ impl Statement {
             | Statement::DropSequence { .. }
             | Statement::Truncate { .. }
             | Statement::Alter(_)
+            | Statement::CatalogDatabase(_)
             | Statement::AlterKeys(..) => true,
             Statement::Admin(command) | Statement::WithUsers(command) => command.effect() == Effect::Catalog,
             Statement::Archive(statement) => statement.effect() == Effect::Catalog,

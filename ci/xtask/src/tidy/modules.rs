@@ -16,7 +16,8 @@ const LAYERS: [(&str, &str); 5] = [
         "query/engine/src/lib.rs",
         "self+error+ingest_error+retry+memory+outcome+consumer+visible+plan_json+pipeline_status+history+sessions+store+cluster_store+plan_cache+\
          samples+sequence_ranges+ddl_locks+table_locks+lock_wait+recycle_bin+resource_pools+databases+stored_values+files+file_access+\
-         file_tables+settings+given_tables+write_plan+remote+backup+backups+archives+authorization context names transaction statements writes ddl session+pipelines \
+         file_tables+lake_catalogs+lake_tables+settings+given_tables+write_plan+remote+backup+backups+archives+authorization \
+         context names transaction statements writes ddl session+pipelines \
          ttl+embedded+admin compat",
     ),
     (

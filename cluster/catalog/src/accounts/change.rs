@@ -336,11 +336,12 @@ impl Accounts {
 
 /// Refuses a privilege on something that does not exist, or to which it does not apply.
 fn check_permit(Permit { scope, right, column }: &Permit, objects: &dyn Objects) -> Applied {
+    let is_external = matches!(scope, Scope::Table(database, _) if objects.is_external(database));
     let table = match scope {
         Scope::Database(database) | Scope::Table(database, _) if !objects.has_database(database) => {
             return Err(missing("database", database));
         }
-        Scope::Table(database, name) if !objects.has_view_in(database, name) => {
+        Scope::Table(database, name) if !is_external && !objects.has_view_in(database, name) => {
             Some(objects.table_in(database, name).ok_or_else(|| missing("table or view", name))?)
         }
         _ => None,
@@ -351,6 +352,9 @@ fn check_permit(Permit { scope, right, column }: &Permit, objects: &dyn Objects)
     let Some(column) = column else { return Ok(()) };
     if !matches!(right, Right::Basic(Privilege::Select | Privilege::Insert | Privilege::Update)) {
         return refused(format!("{right} cannot be granted on columns: only SELECT, INSERT and UPDATE can"));
+    }
+    if is_external {
+        return Ok(());
     }
     let Some(table) = table else { return refused(format!("column privileges require a table, and {scope} is not one")) };
     let exists = table.columns.iter().any(|own| key(&own.name) == key(column));

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use stoa_columnstore::TableDef;
 use stoa_columnstore::internal::lasting_identity;
+use stoa_schema::names::LocalName;
 
 use super::{AccountDetails, Accounts, Permit};
 use crate::users::key;
@@ -19,6 +20,11 @@ pub trait Objects: Send + Sync {
 
     /// Whether a view or function has this key.
     fn has_view_in(&self, database: &str, name: &str) -> bool;
+
+    /// Whether the tables of a database are those of an external catalog, and so unknown here.
+    fn is_external(&self, database: &str) -> bool {
+        self.has_view_in(database, &LocalName::Catalog.encode())
+    }
 
     /// All tables, also those in the recycle bin.
     fn all_tables(&self) -> Vec<Arc<TableDef>>;

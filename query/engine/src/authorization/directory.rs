@@ -179,6 +179,10 @@ impl Objects for DirectoryAccounts {
         databases::check_view_name(&name).is_ok() && self.database.view(&name).is_some()
     }
 
+    fn is_external(&self, database: &str) -> bool {
+        databases::catalog_entry(&self.database, &database.to_lowercase()).is_some()
+    }
+
     fn all_tables(&self) -> Vec<Arc<TableDef>> {
         self.database.tables().iter().map(|table| table.def.clone()).collect()
     }

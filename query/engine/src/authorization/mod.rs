@@ -26,6 +26,7 @@ use stoa_sql::Statement;
 use stoa_sql::internal::function_name;
 
 use self::account::Account;
+use crate::lake_catalogs::scanned_table;
 use crate::{Error, Result, Store};
 
 /// The user that every data directory has.
@@ -117,6 +118,11 @@ impl Authorizer<'_> {
         if !deployment.has_accounts() {
             return Ok(());
         }
+        query
+            .scans()
+            .into_iter()
+            .filter_map(|scan| scanned_table(&scan.table))
+            .try_for_each(|name| deployment.check_read(&name))?;
         // Files and system tables are opened with the privileges of the session, even in a view.
         let mut stored = query.scans().into_iter().filter(|scan| !scan.is_external() && !scan.is_on_leaves());
         stored.try_for_each(|scan| {

@@ -87,6 +87,10 @@ impl Requirements<'_> {
             // What they do with files is checked when these are opened.
             Statement::Copy(Copy::To { .. }) | Statement::DescribeFile(_) => Ok(()),
             Statement::Admin(command) | Statement::WithUsers(command) => self.check_command(command),
+            Statement::CatalogDatabase(create) => {
+                self.account.check(Privilege::Create, &Scope::Database(create.name.clone()))?;
+                self.account.check(Privilege::File, &Scope::Everywhere)
+            }
             Statement::Accounts(statement) => self.account.check_accounts(statement),
             Statement::Recycle(statement) => self.check_recycle(statement),
             Statement::Pipeline(statement) => self.check_pipeline_statement(statement),

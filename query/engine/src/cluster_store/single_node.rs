@@ -94,6 +94,10 @@ impl ClusterStore for SingleNode {
         self.auth().check(Privilege::File, &Scope::Everywhere).map(|()| of_session.clone())
     }
 
+    fn node_file_access(&self, of_session: &FileAccess) -> Result<FileAccess> {
+        Ok(of_session.clone())
+    }
+
     fn local_scan_source(&self) -> ScanSource {
         ScanSource::Latest
     }

@@ -86,6 +86,8 @@ pub(crate) fn create_table_as(writes: &Writes, table: &CreateTable, query: &Quer
         }
         let bind = || stoa_sql::bind_table_query(query, &writes.queries().view()).map(|(bound, _)| bound);
         let mut bound = bind()?;
+        // Otherwise planning would stop the statement after its table has been staged.
+        writes.names().check_opened(&bound)?;
         // A write between the query and the commit would be lost.
         if let Some(replaced) = writes.store().table(&table.name).filter(|def| table.or_replace && !is_sequence(def))
             && bound.scans().iter().any(|scan| same_name(&scan.table, &replaced.name))

@@ -4,6 +4,7 @@
 
 pub(crate) mod alter;
 mod barrier;
+pub(crate) mod catalog_databases;
 pub(crate) mod check_table;
 pub(crate) mod collations;
 pub(crate) mod create;

@@ -53,6 +53,7 @@ impl<'s> SchemaTransaction<'s> {
     /// Waits until no other DDL statement works on these names.
     pub fn begin(store: &'s dyn Store, names: &[&str], cancel: &CancelToken) -> Result<SchemaTransaction<'s>> {
         let guards = vec![DdlGuard::acquire(store, names, cancel)?];
+        names.iter().try_for_each(|name| crate::lake_catalogs::check_writable(store, name))?;
         names.iter().try_for_each(|name| roll_back(store, name))?;
         Ok(SchemaTransaction {
             store,

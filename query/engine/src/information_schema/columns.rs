@@ -4,7 +4,7 @@ use stoa_columnstore::{Computed, TableDef};
 use stoa_plan::types::internal::ColumnType;
 use stoa_plan::{DataType, Value};
 use stoa_sql::Dialect;
-use stoa_sql::internal::StoredSql;
+use stoa_sql::internal::{StoredSql, external_type};
 
 use super::types::MySqlType;
 use super::{CATALOG, CHARACTERS, NAME, Row, Rows, Source, TABLES, collation_name, defaults, number, text, texts, typed, yes_no};
@@ -52,7 +52,19 @@ pub(super) fn columns(source: &Source<'_>) -> Rows {
             all.push(row(source, (&table.database, &table.def.name), at as u64 + 1, column.column_type(), &described));
         }
     }
-    for (database, name, definition) in source.views()? {
+    for table in super::catalogs::tables(source)? {
+        let Some(loaded) = super::catalogs::load(source, &table)? else { continue };
+        let listed = Authorizer { store: &*table.store }.listed_columns(&table.name);
+        for (at, (name, plain, native)) in (1..).zip(&loaded.columns).filter(|(_, (name, ..))| listed.has(name)) {
+            let ty = ColumnType::undeclared(external_type(*plain, *native, source.view.native_types));
+            all.push(row(source, (&table.database, &table.name), at, ty, &Column { name, nullable: true, ..Column::default() }));
+        }
+    }
+    // Binding a view may take a request to a catalog.
+    let databases = source.wanted.texts("TABLE_SCHEMA");
+    for (database, name, definition) in
+        source.views()?.into_iter().filter(|(database, ..)| super::may_match(&databases, database))
+    {
         let store = source.view.store.in_database(&database)?;
         // One whose tables are gone has no columns.
         let Ok(fields) = crate::names::view::view_columns(&definition, &source.view.on(&*store)) else { continue };

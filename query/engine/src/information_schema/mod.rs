@@ -4,6 +4,7 @@
 //!
 //! SHOW statements are implemented as queries over these tables.
 
+mod catalogs;
 mod columns;
 mod create;
 mod create_keys;

@@ -85,6 +85,12 @@ pub(super) fn tables(source: &Source<'_>) -> Rows {
         ]);
         all.push(row);
     }
+    for table in super::catalogs::tables(source)? {
+        let mut row = texts([CATALOG, &table.database, &table.name, "BASE TABLE", "iceberg"]).to_vec();
+        row.extend(std::iter::repeat_with(null).take(12));
+        row.extend([text(COLLATION), null(), text(""), text(""), text("ICEBERG"), number(0)]);
+        all.push(row);
+    }
     for (database, name, _) in source.views()? {
         let mut row = texts([CATALOG, &database, &name, "VIEW"]).to_vec();
         row.extend(std::iter::repeat_with(null).take(16));

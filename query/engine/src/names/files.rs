@@ -14,11 +14,12 @@ use crate::{Error, Result, SourceAccess};
 
 impl Namespace {
     pub(crate) fn open_files(&self, tables: &[FileTable], cancel: &CancelToken) -> Result<FileTables> {
-        // A statement that only streams system tables needs no FILE privilege.
-        if tables.is_empty() {
-            return Ok(self.files.clone().with_streaming());
-        }
-        let opened = FileTables::open_cancellable(tables, &self.file_access()?, &Cancel(cancel.flag().clone()));
+        // System tables and the tables of catalogs need no FILE privilege.
+        let opened = match tables {
+            [] => Ok(self.files.clone()),
+            _ => FileTables::open_cancellable(tables, &self.file_access()?, &Cancel(cancel.flag().clone())),
+        };
+        let opened = opened.and_then(|files| self.with_catalog_files(files, cancel));
         Ok(opened.map_err(|error| or_cancelled(error, cancel))?.with_given((*self.files.given).clone()).with_streaming())
     }
 

@@ -110,7 +110,7 @@ pub(crate) fn is_listed(store: &dyn Store, name: &str) -> bool {
 
 /// Whether a key can be that of a table or view. Other objects are stored among the views too.
 pub(crate) fn is_relation_name(name: &str) -> bool {
-    !matches!(TableName::decode(name).local(), LocalName::Function(_) | LocalName::Accounts)
+    !matches!(TableName::decode(name).local(), LocalName::Function(_) | LocalName::Accounts | LocalName::Catalog)
 }
 
 /// The materialized views of a database, each after its fact table, whether or not the user may see them.

@@ -1,5 +1,6 @@
 //! What the names in a statement refer to: temporary objects, stored ones, and files.
 
+pub(crate) mod catalog_tables;
 pub(crate) mod files;
 pub(crate) mod kinds;
 pub(crate) mod temporary;
@@ -11,11 +12,13 @@ use stoa_columnstore::TableDef;
 use stoa_plan::names::relative;
 use stoa_sql::{CatalogEntry, Statement};
 
+use self::catalog_tables::CatalogTables;
 use self::kinds::Operation;
 use self::temporary::{Discard, Temporary, no_table};
 use self::view::View;
 use crate::authorization::Authorizer;
 use crate::context::Context;
+use crate::lake_catalogs::is_in_catalog;
 use crate::{FileTables, Result, Store, writable};
 
 /// See the module.
@@ -29,12 +32,21 @@ pub(crate) struct Namespace {
     pub target_schema: Option<&'static str>,
     /// The files that are tables of the statement.
     pub files: FileTables,
+    /// The tables of Iceberg catalogs that the statement has loaded; `None` if it cannot use any.
+    pub catalog_tables: Option<Arc<CatalogTables>>,
 }
 
 impl Namespace {
     pub fn new(cx: Context, discard: Discard) -> Namespace {
         let temporary = Arc::new(Temporary::new(&cx.store, discard));
-        Namespace { cx, temporary, temporary_sources: None, target_schema: None, files: FileTables::default() }
+        Namespace {
+            cx,
+            temporary,
+            temporary_sources: None,
+            target_schema: None,
+            files: FileTables::default(),
+            catalog_tables: None,
+        }
     }
 
     pub fn cx(&self) -> &Context {
@@ -109,7 +121,8 @@ impl Namespace {
             return Err(no_table(name));
         }
         let hidden = self.temporary.name(self.store().database_name(), name);
-        crate::store::existing(self.store(), hidden.as_deref().unwrap_or(name))
+        let found = crate::store::existing(self.store(), hidden.as_deref().unwrap_or(name));
+        found.map_err(|error| if is_in_catalog(self.store(), name) { catalog_tables::unsupported(name) } else { error })
     }
 }
 

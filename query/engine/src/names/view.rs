@@ -7,12 +7,15 @@ use stoa_plan::materialized::ViewInfo;
 use stoa_plan::names::{TableName, relative};
 use stoa_plan::{DataType, Field, StatisticsSource, TableStatistics};
 use stoa_sql::{
-    Catalog, CatalogEntry, DEFAULT_SCHEMAS, SessionNames, SqlError, Statement, SystemTable, TableColumn, TableInfo, Wanted, Zone,
+    Catalog, CatalogEntry, DEFAULT_SCHEMAS, NativeColumns, SessionNames, SqlError, Statement, SystemTable, TableColumn,
+    TableInfo, Wanted, Zone,
 };
 
+use super::Namespace;
 use super::kinds::is_listed;
 use super::temporary::Temporary;
 use crate::authorization::Authorizer;
+use crate::lake_catalogs::{is_in_catalog, scanned_table};
 use crate::store::statistics::StoreStatistics;
 use crate::{Clients, Error, Result, Store, information_schema};
 
@@ -55,6 +58,8 @@ pub(crate) fn view_columns(text: &str, catalog: &dyn Catalog) -> Result<Vec<Fiel
 pub(crate) struct View<'a> {
     pub(crate) store: &'a dyn Store,
     pub(crate) temporary: &'a Temporary,
+    /// The session, for the tables of Iceberg catalogs.
+    pub(crate) names: &'a Namespace,
     /// The time zone of the session.
     pub(crate) zone: Zone,
     /// The session's setting, which `information_schema` follows.
@@ -168,6 +173,21 @@ impl Catalog for View<'_> {
     fn system_table(&self, name: &str, wanted: &Wanted) -> std::result::Result<Option<SystemTable>, SqlError> {
         let name = TableName::decode(name).resolve(self.store.database_name());
         information_schema::table(self, name, wanted).map_err(Error::into_sql)
+    }
+
+    fn is_external(&self, name: &str) -> bool {
+        is_in_catalog(self.store, name)
+    }
+
+    fn external_table(&self, name: &str) -> std::result::Result<Option<TableInfo>, SqlError> {
+        let (database, name) = TableName::decode(name).resolve(self.store.database_name());
+        let table = self.names.catalog_table(database, name).map_err(Error::into_sql)?;
+        Ok(table.map(|table| table.info(self.store.deployment().local_scan_source())))
+    }
+
+    fn native_columns(&self, table: &str) -> Option<NativeColumns> {
+        let table = scanned_table(table).and_then(|_| self.names.loaded_catalog_table(table))?;
+        Some(NativeColumns { types: table.columns.iter().map(|(.., native)| *native).collect(), inferred: false })
     }
 
     /// By itself it only describes views. The functions that they call may read any variable.

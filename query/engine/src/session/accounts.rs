@@ -33,6 +33,10 @@ impl Dispatcher {
         if let Statement::WithUsers(command) = statement {
             return Ok(deployment.forward(&format!("{} WITH USERS", command.sql()), cancel)?.map(|(outcome, _)| outcome));
         }
+        if let Statement::CatalogDatabase(create) = statement {
+            crate::ddl::catalog_databases::check_supported(self.store())?;
+            return Ok(deployment.forward(&create.sql(), cancel)?.map(|(outcome, _)| outcome));
+        }
         deployment.check_account_details()?;
         Ok(deployment.forward(text, cancel)?.map(|(outcome, _)| outcome))
     }

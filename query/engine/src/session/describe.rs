@@ -37,6 +37,11 @@ pub(super) fn show_tables(queries: &Queries) -> Result<Outcome> {
     for name in queries.names().temporary.view_names(queries.store().database_name()) {
         rows.push([name, "TEMPORARY VIEW".into(), String::new(), String::new()]);
     }
+    let database = queries.store().database_name();
+    if queries.store().catalog_entry(database).is_some() {
+        let names = queries.names().list_catalog(database)?.into_iter().filter(|name| queries.store().deployment().lists(name));
+        rows.extend(names.map(|name| [name, "ICEBERG".into(), String::new(), String::new()]));
+    }
     rows.sort();
     text_table(&["Table", "Type", "Rows", "Bytes"], &rows)
 }
@@ -49,6 +54,14 @@ pub(crate) fn describe(queries: &Queries, name: &str) -> Result<Outcome> {
         let own = queries.view();
         for field in view::view_columns(&view, &WithFiles { view: own.view.on(store), ..own })? {
             rows.push([field.name, Collation::reported_type(&sql_type_name(field.ty)), yes_no(field.nullable), String::new()]);
+        }
+        return text_table(&["Field", "Type", "Null", "Key"], &rows);
+    }
+    if let Some(table) = queries.names().described_catalog_table(name)? {
+        let listed = queries.names().authorizer().listed_columns(name);
+        for (column, plain, native) in table.columns.iter().filter(|(column, ..)| listed.has(column)) {
+            let ty = stoa_sql::internal::external_type(*plain, *native, queries.cx().variables.native_types());
+            rows.push([column.clone(), sql_type_name(ty), yes_no(true), String::new()]);
         }
         return text_table(&["Field", "Type", "Null", "Key"], &rows);
     }

@@ -14,7 +14,11 @@ use super::{Dispatcher, describe, explain, show};
 use crate::consumer::Out;
 use crate::ddl::drop::{Disposal, drop_cascade, drop_tables, truncate};
 use crate::ddl::indexes::{self, DropTarget, follows_mysql, warned};
-use crate::ddl::{alter, check_table, create, definition, materialized_views, optimize, recycle, sequences, temporary, views};
+use crate::ddl::{
+    alter, catalog_databases, check_table, create, definition, materialized_views, optimize, recycle, sequences, temporary, views,
+};
+use crate::names::Namespace;
+use crate::names::catalog_tables::may_use_catalogs;
 use crate::names::files::or_cancelled;
 use crate::sessions::Sessions;
 use crate::sessions::report::KillScope;
@@ -43,6 +47,9 @@ impl Dispatcher {
         progress: &Progress,
         out: &mut Out<'_>,
     ) -> Result<()> {
+        if self.cached.is_none() && self.names().catalog_tables.is_none() && may_use_catalogs(statement) {
+            return self.scoped(Namespace::begin_catalog_tables).dispatch(statement, text, cancel, progress, out);
+        }
         if let Some((resolved, statement)) = self.queries().resolve_targets(statement)? {
             return self.scoped(|names| *names = resolved).dispatch(&statement, text, cancel, progress, out);
         }
@@ -82,6 +89,10 @@ impl Dispatcher {
         }
         self.queries().check_privileges(statement)?;
         self.ddl().check_mirrors_remain(statement)?;
+        // The target of a cached statement is a stored table.
+        if self.cached.is_none() {
+            catalog_databases::check_targets(self.store(), statement)?;
+        }
         if self.skip_dependent_view(statement)? {
             return out.send(Outcome::Done(String::new()));
         }
@@ -119,7 +130,8 @@ impl Dispatcher {
         if let Statement::Archive(_) = statement {
             return self.execute(statement, cancel, progress, out);
         }
-        if let Statement::Admin(_) | Statement::WithUsers(_) | Statement::Accounts(_) = statement {
+        if let Statement::Admin(_) | Statement::WithUsers(_) | Statement::Accounts(_) | Statement::CatalogDatabase(_) = statement
+        {
             return match self.forward_administration(statement, text, cancel)? {
                 Some(outcome) => out.send(outcome),
                 None => self.execute(statement, cancel, progress, out),
@@ -175,9 +187,15 @@ impl Dispatcher {
         let statement = as_mysql.as_ref().unwrap_or(statement);
         let numbered = statement.with_sequence_values(&mut |call| self.writes().numbering().number(call, cancel))?;
         let statement = numbered.as_ref().unwrap_or(statement);
-        self.queries().check_safe_update(statement)?;
-        let _sequences = self.writes().sequence_scope(statement, cancel);
-        self.execute_by_kind(statement, cancel, progress, out)
+        let ran = self.queries().check_safe_update(statement).and_then(|()| {
+            let _sequences = self.writes().sequence_scope(statement, cancel);
+            self.execute_by_kind(statement, cancel, progress, out)
+        });
+        // If files are open already, the loop that has opened them starts again.
+        if ran.is_err() && self.names().files.streamed.is_none() && self.names().lacks_catalog_files() {
+            return self.execute(statement, cancel, progress, out);
+        }
+        ran
     }
 
     fn execute_by_kind(&self, statement: &Statement, cancel: &CancelToken, progress: &Progress, out: &mut Out<'_>) -> Result<()> {
@@ -227,6 +245,7 @@ impl Dispatcher {
             Statement::Copy(copy) => done(copy::copy(writes, copy, self.cx().client_dialect(), cancel)?),
             Statement::Admin(command) => self.run_command(command, cancel, progress),
             Statement::WithUsers(command) => self.administer_with_users(command, cancel, progress),
+            Statement::CatalogDatabase(statement) => done(catalog_databases::create(writes, statement, cancel)?),
             Statement::Archive(statement) => self.run_archive_statement(statement, cancel, progress),
             Statement::Insert(_) | Statement::Update(_) | Statement::Delete(_) | Statement::Merge(_) => {
                 return self.invoke(&run::invocation(writes, statement)?, cancel, progress, out);
@@ -280,6 +299,7 @@ impl Dispatcher {
     }
 
     /// Runs a statement in which files are tables; false if there are none. Unless it has handed on rows, it runs again:
+    /// - with further tables of catalogs, if a plan scans some that are not open;
     /// - with other types, if a row does not fit those that others of its file have;
     /// - without the bounds from Parquet footers, if a value contradicts them;
     /// - with files that are read here, if leaves have failed that were to read them.
@@ -290,7 +310,7 @@ impl Dispatcher {
         progress: &Progress,
         out: &mut Out<'_>,
     ) -> Result<bool> {
-        let Some((statement, tables)) = stoa_sql::file_tables(statement, &self.queries().view())? else { return Ok(false) };
+        let Some((statement, tables)) = self.queries().file_tables(statement)? else { return Ok(false) };
         let (mut has_delivered, mut mismatch, mut on_leaves, mut with_claims) = (false, None, true, true);
         loop {
             let files = self.names().open_files(&tables, cancel)?;
@@ -306,6 +326,7 @@ impl Dispatcher {
             let ran = session.execute(&statement, cancel, progress, &mut Out::new(&mut each));
             match ran {
                 Ok(()) => return Ok(true),
+                Err(_) if !has_delivered && session.names().lacks_catalog_files() => {}
                 Err(_) if !has_delivered && session.names().files.have_wrong_claims() => with_claims = false,
                 Err(error) if !has_delivered && session.names().files.may_have_failed_on_leaves(&error) => {
                     tracing::info!(%error, "leaves could not read the files: reading them on the coordinator");

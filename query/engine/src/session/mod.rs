@@ -141,11 +141,22 @@ impl Dispatcher {
     }
 
     fn collect_query(&self, statements: &[Statement], cancel: &CancelToken) -> Result<QueryResult> {
-        let here = self.here();
+        let here = self.here().scoped(Namespace::begin_catalog_tables);
         let run = |cancel: &CancelToken| match statements {
-            [statement @ Statement::Query(query)] => match here.queries().with_file_tables(statement)? {
-                Some((queries, Statement::Query(query))) => queries.collect_committed(&queries.plan(&query)?, cancel),
-                _ => here.cx().with_replan(cancel, || here.store().execute(&here.queries().plan(query)?, cancel)),
+            [statement @ Statement::Query(query)] => loop {
+                let files = here.queries().with_file_tables(statement)?;
+                let (queries, result) = match &files {
+                    Some((queries, Statement::Query(query))) => {
+                        (queries, queries.plan(query).and_then(|plan| queries.collect_committed(&plan, cancel)))
+                    }
+                    _ => {
+                        let run = || here.store().execute(&here.queries().plan(query)?, cancel);
+                        (here.queries(), here.cx().with_replan(cancel, run))
+                    }
+                };
+                if result.is_ok() || !queries.names().lacks_catalog_files() {
+                    break result;
+                }
             },
             _ => Err(Error::Known(Cause::Syntax, "expected exactly one query".into())),
         };

@@ -189,9 +189,9 @@ impl Dispatcher {
         // Describing a statement advances no sequence.
         let statement = statement.with_sequence_values(&mut |_| Ok::<_, Error>(0))?.unwrap_or(statement);
         let bind = || {
-            let files = session.queries().with_file_tables(&statement)?;
-            let (queries, statement) =
-                files.as_ref().map_or((session.queries(), &statement), |(queries, statement)| (queries, statement));
+            let own = session.queries().scoped(crate::names::Namespace::begin_catalog_tables);
+            let files = own.with_file_tables(&statement)?;
+            let (queries, statement) = files.as_ref().map_or((&own, &statement), |(queries, statement)| (queries, statement));
             let Statement::Query(query) = statement else { return Ok(None) };
             schema(query, queries).map(Some)
         };

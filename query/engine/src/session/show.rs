@@ -4,7 +4,7 @@ use stoa_admin::{AdminCommand, UserCommand};
 use stoa_error::Cause;
 use stoa_exec::{CancelToken, Progress};
 use stoa_plan::names::TableName;
-use stoa_sql::internal::AccountStatement;
+use stoa_sql::internal::{AccountStatement, IcebergCatalog};
 use stoa_sql::{Listing, Show, Shown, Statement, backquote_identifier};
 
 use super::describe;
@@ -181,7 +181,10 @@ fn conditions(queries: &Queries, show: &Show, of: &'static str) -> Result<(Strin
         Some(table) => {
             let (database, plain) = TableName::decode(table).resolve(own);
             let database = database.to_owned();
-            if database != information_schema::NAME && queries.store().view(table).is_none() {
+            if database != information_schema::NAME
+                && queries.store().view(table).is_none()
+                && queries.names().described_catalog_table(table)?.is_none()
+            {
                 queries.names().described(table)?;
             }
             (database, Some(plain))
@@ -237,13 +240,18 @@ fn create_database(queries: &Queries, show: &Show) -> Result<Outcome> {
     if !queries.store().databases().iter().any(|known| known.eq_ignore_ascii_case(name)) {
         return Err(Error::Known(Cause::NoDatabase, format!("database '{name}' does not exist")));
     }
-    let collation = queries.cx().default_collation(&*queries.store().in_database(name)?);
-    let options = collation.map_or_else(
-        || CHARACTERS.to_owned(),
-        |collation| format!("{} COLLATE {}", collation.character_set(), collation.reported_name()),
-    );
+    let options = if let Some(entry) = queries.store().catalog_entry(&name.to_lowercase()) {
+        IcebergCatalog::decode(&entry)?.shown(queries.cx().client_dialect())
+    } else {
+        let collation = queries.cx().default_collation(&*queries.store().in_database(name)?);
+        let characters = collation.map_or_else(
+            || CHARACTERS.to_owned(),
+            |collation| format!("{} COLLATE {}", collation.character_set(), collation.reported_name()),
+        );
+        format!("/*!40100 DEFAULT CHARACTER SET {characters} */")
+    };
     let if_missing = if show.full { "/*!32312 IF NOT EXISTS*/ " } else { "" };
-    let text = format!("CREATE DATABASE {if_missing}{} /*!40100 DEFAULT CHARACTER SET {options} */", backquote_identifier(name));
+    let text = format!("CREATE DATABASE {if_missing}{} {options}", backquote_identifier(name));
     text_table(&["Database", "Create Database"], &[[name.to_owned(), text]])
 }
 

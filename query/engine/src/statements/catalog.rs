@@ -14,6 +14,7 @@ use crate::authorization::Authorizer;
 use crate::authorization::listing::current_role;
 use crate::file_tables::{FileTables, Opened};
 use crate::information_schema::{is_streamed, streamed_table};
+use crate::lake_catalogs::scanned_table;
 use crate::names::view::View;
 use crate::plan_cache::{BindSettings, Requirement};
 use crate::{Error, existing};
@@ -32,7 +33,21 @@ pub(crate) struct WithFiles<'a> {
 
 impl WithFiles<'_> {
     fn is_stored(&self, table: &str) -> bool {
-        self.files.scanned(table).is_none() && self.files.opened(table).is_none()
+        self.files.scanned(table).is_none() && self.files.opened(table).is_none() && scanned_table(table).is_none()
+    }
+
+    /// The open files of a table that statements may name. Those of a catalog are found only by the name that has its privileges.
+    fn named_files(&self, name: &str) -> Option<&Opened> {
+        self.files.opened(name).filter(|_| scanned_table(name).is_none())
+    }
+
+    fn files_info(&self, name: &str, Opened { files, shared, .. }: &Opened) -> TableInfo {
+        // On a cluster their rows are where the statement is, unless leaves read them.
+        let is_shared = shared.is_some() && self.view.store.deployment().has_leaves();
+        let source = if is_shared { ScanSource::LeafFiles } else { self.view.store.deployment().local_scan_source() };
+        let column = |(name, ty): &(String, DataType)| TableColumn::plain(name, *ty, true);
+        let (columns, revision) = (files.columns().iter().map(column).collect(), source.encode());
+        TableInfo { name: name.to_owned(), columns, shard_key: vec![], unique_keys: vec![], reference: false, revision }
     }
 
     fn depend_on(&self, name: &str) {
@@ -51,14 +66,7 @@ impl Catalog for WithFiles<'_> {
         if self.queries.names().target_schema.is_some_and(|schema| !self.is_default_schema(schema)) {
             self.queries.mark_single_use();
         }
-        // On a cluster their rows are where the statement is, unless leaves read them.
-        let opened = self.files.opened(name);
-        let is_shared = opened.is_some_and(|table| table.shared.is_some()) && self.view.store.deployment().has_leaves();
-        let source = if is_shared { ScanSource::LeafFiles } else { self.view.store.deployment().local_scan_source() };
-        let Some(Opened { files, .. }) = opened else { return Catalog::table(&self.view, name) };
-        let column = |(name, ty): &(String, DataType)| TableColumn::plain(name, *ty, true);
-        let (columns, revision) = (files.columns().iter().map(column).collect(), source.encode());
-        Some(TableInfo { name: name.to_owned(), columns, shard_key: vec![], unique_keys: vec![], reference: false, revision })
+        self.named_files(name).map(|opened| self.files_info(name, opened)).or_else(|| Catalog::table(&self.view, name))
     }
 
     fn view(&self, name: &str) -> Option<String> {
@@ -88,7 +96,7 @@ impl Catalog for WithFiles<'_> {
 
     fn stored_relation(&self, name: &str) -> Option<CatalogEntry> {
         self.depend_on(name);
-        match self.files.opened(name) {
+        match self.named_files(name) {
             Some(_) => Catalog::table(self, name).map(CatalogEntry::Table),
             None => self.view.stored_relation(name),
         }
@@ -101,7 +109,7 @@ impl Catalog for WithFiles<'_> {
 
     fn may_read_stored(&self, name: &str) -> std::result::Result<(), SqlError> {
         self.require_read(name);
-        if self.files.opened(name).is_some() { Ok(()) } else { self.view.may_read_stored(name) }
+        if self.named_files(name).is_some() { Ok(()) } else { self.view.may_read_stored(name) }
     }
 
     fn readable_columns(&self, table: &str) -> Option<Vec<String>> {
@@ -120,6 +128,9 @@ impl Catalog for WithFiles<'_> {
     }
 
     fn hides(&self, table: Option<&str>) -> bool {
+        if let Some(table) = table.and_then(scanned_table) {
+            return Authorizer { store: self.view.store }.hides(Some(&table));
+        }
         if table.is_some_and(|table| !self.is_stored(table)) {
             return false;
         }
@@ -184,6 +195,16 @@ impl Catalog for WithFiles<'_> {
         Ok(table.map(|table| table.info(source)))
     }
 
+    fn is_external(&self, name: &str) -> bool {
+        self.view.is_external(name)
+    }
+
+    fn external_table(&self, name: &str) -> std::result::Result<Option<TableInfo>, SqlError> {
+        self.queries.mark_single_use();
+        let Some(info) = self.view.external_table(name)? else { return Ok(None) };
+        Ok(self.files.opened(&info.name).map(|opened| self.files_info(&info.name, opened)).or(Some(info)))
+    }
+
     fn variable(&self, variable: &stoa_sql::Variable) -> std::result::Result<stoa_plan::Literal, SqlError> {
         self.queries.variables().variable(variable)
     }
@@ -224,7 +245,7 @@ impl Catalog for WithFiles<'_> {
         if let Some(given) = self.files.scanned(table) {
             return Some(NativeColumns { types: given.rows.native_types()?, inferred: false });
         }
-        let files = &self.files.opened(table)?.files;
+        let Some(Opened { files, .. }) = self.files.opened(table) else { return self.view.native_columns(table) };
         Some(NativeColumns {
             types: files.native_columns().into_iter().map(|(_, ty)| ty).collect(),
             inferred: !files.has_schema(),

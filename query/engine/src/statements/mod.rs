@@ -23,7 +23,7 @@ use stoa_admin::LockScope;
 use stoa_exec::{CancelToken, Profile, Progress, QueryResult, ResultSink};
 use stoa_plan::materialized::deciding_parameters;
 use stoa_plan::{Query, optimizer};
-use stoa_sql::{Catalog, QueryText, Statement};
+use stoa_sql::{Catalog, FileTable, QueryText, Statement};
 
 use self::catalog::WithFiles;
 use self::compile::Recording;
@@ -94,10 +94,16 @@ impl Queries {
         VariableValues { transactions: &self.transactions }
     }
 
+    /// As [`stoa_sql::file_tables`]. The tables of catalogs that the statement has planned to scan count as files, but are not listed.
+    pub(crate) fn file_tables(&self, statement: &Statement) -> Result<Option<(Statement, Vec<FileTable>)>> {
+        let found = stoa_sql::file_tables(statement, &self.view())?;
+        Ok(found.or_else(|| self.names().lacks_catalog_files().then(|| (statement.clone(), vec![]))))
+    }
+
     /// A session for a statement in which files are tables, and the statement with names in their place; `None` if there are no files. This
     /// process reads them.
     pub(crate) fn with_file_tables(&self, statement: &Statement) -> Result<Option<(Queries, Statement)>> {
-        let Some((statement, tables)) = stoa_sql::file_tables(statement, &self.view())? else { return Ok(None) };
+        let Some((statement, tables)) = self.file_tables(statement)? else { return Ok(None) };
         let files = self.names().open_files(&tables, &self.cx().cancel_token())?.read_here();
         Ok(Some((self.scoped(|names| names.files = files), statement)))
     }
@@ -112,6 +118,7 @@ impl Queries {
             view: View {
                 store: self.store(),
                 temporary: &self.names().temporary,
+                names: self.names(),
                 zone: settings.zone,
                 server_collation: self.cx().server_collation(),
                 native_types: settings.native_types,
@@ -276,6 +283,7 @@ impl Queries {
         trace: Option<&mut Vec<optimizer::PassReport>>,
         inspect: &mut dyn FnMut(&Query),
     ) -> Result<Query> {
+        self.names().check_opened(&query)?;
         self.transactions().locks().wait_to_read(&query)?;
         let view = self.view();
         let options = view.settings.optimizer;

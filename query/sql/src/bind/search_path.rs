@@ -62,10 +62,8 @@ impl Queries<'_, '_> {
             return Err(SqlError::new(message));
         }
         if entry.is_some() && !temporary && self.namespace.search_path != SearchPath::StoredView {
-            // A view could come to show columns that are added or renamed later, so it needs the whole table.
             if let Some(CatalogEntry::Table(info)) = &entry
-                && self.namespace.definition.is_none()
-                && let Some(readable) = self.namespace.catalog.readable_columns(&name).filter(|columns| !columns.is_empty())
+                && let Some(readable) = self.namespace.granted_columns(&name)
             {
                 return self.scan_readable(&name, info, &readable);
             }
@@ -109,8 +107,24 @@ impl Queries<'_, '_> {
                 None if qualifier.is_none() && plain.eq_ignore_ascii_case("dual") => {
                     Ok(Relation { plan: single_row(), columns: vec![] })
                 }
+                None if self.namespace.catalog.is_external(&name) => self.external_table(&name),
                 None => Err(self.namespace.missing_table(&name)),
             },
+        }
+    }
+
+    /// A table of an external catalog. Without a privilege, no request is sent.
+    fn external_table(&mut self, name: &str) -> Result<Relation, SqlError> {
+        let is_checked = self.namespace.search_path != SearchPath::StoredView;
+        let readable = is_checked.then(|| self.namespace.granted_columns(name)).flatten();
+        if is_checked && readable.is_none() {
+            self.namespace.catalog.may_read_stored(name)?;
+        }
+        let info = self.namespace.catalog.external_table(name)?.ok_or_else(|| self.namespace.missing_table(name))?;
+        self.settings.mark_single_use();
+        match readable {
+            Some(readable) => self.scan_readable(name, &info, &readable),
+            None => Ok(self.scan_series(info)),
         }
     }
 
@@ -177,6 +191,12 @@ impl Queries<'_, '_> {
 }
 
 impl Namespace<'_> {
+    /// The columns of a table that the user may read, if these are some but not all.
+    fn granted_columns(&self, table: &str) -> Option<Vec<String>> {
+        // A view could come to show columns that are added or renamed later, so it needs the whole table.
+        self.definition.is_none().then(|| self.catalog.readable_columns(table))?.filter(|columns| !columns.is_empty())
+    }
+
     /// Whether a qualifier is `public` or `main`, and no database has that name.
     pub(super) fn is_default_schema(&self, qualifier: &Ident) -> bool {
         self.catalog.is_default_schema(&qualifier.value.to_lowercase())

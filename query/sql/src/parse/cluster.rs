@@ -15,6 +15,9 @@ pub(super) fn create_database(mut cursor: Cursor<'_>) -> Result<Statement, SqlEr
         cursor.expect("EXISTS")?;
     }
     let name = cursor.name()?;
+    if cursor.take("FROM") {
+        return super::catalog_database::create(cursor, name, if_not_exists);
+    }
     let (mut partitions, mut redundancy, mut asynchronous) = (0, 0, false);
     let mut options = CreateTable::default();
     let mut substituted = None;

@@ -8,6 +8,7 @@ mod alter_columns;
 mod alter_options;
 mod archives;
 mod backups;
+pub(crate) mod catalog_database;
 pub(crate) mod change;
 pub(crate) mod clauses;
 mod cluster;

@@ -66,7 +66,7 @@ impl Statement {
             Statement::Recycle(Recycle::DropTables { .. }) | Statement::SkipPipelineFile { .. } | Statement::Mirror(_) => {
                 Access::Ddl
             }
-            Statement::Recycle(_) | Statement::Kill { .. } => Access::Admin,
+            Statement::Recycle(_) | Statement::Kill { .. } | Statement::CatalogDatabase(_) => Access::Admin,
             Statement::Pipeline(statement) => statement.access(),
             Statement::Function(statement) => statement.access(),
             Statement::Accounts(statement) => statement.access(),

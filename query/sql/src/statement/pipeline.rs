@@ -10,7 +10,7 @@ use std::time::Duration;
 pub(crate) use definition::{FieldMapping, FieldTarget};
 pub use definition::{PipelineDefinition, PipelineSkip, StreamClauses};
 pub use properties::PipelineProperties;
-pub(crate) use properties::{check_address, check_no_properties, check_url};
+pub(crate) use properties::{REDACTED, check_address, check_no_properties, check_url};
 
 use crate::Access;
 

@@ -2,6 +2,7 @@
 
 mod admin_commands;
 mod catalog;
+mod catalog_databases;
 mod changes;
 mod codec;
 mod errors;

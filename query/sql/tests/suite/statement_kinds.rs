@@ -41,7 +41,8 @@ kinds! {
     RowPolicy: Statement::RowPolicy { .. },
     CreateSequence: Statement::CreateSequence { .. },
     DropSequence: Statement::DropSequence { .. },
-    Admin: Statement::Admin { .. } | Statement::WithUsers { .. } | Statement::Kill { .. } | Statement::Accounts { .. } | Statement::Archive(_),
+    Admin: Statement::Admin { .. } | Statement::WithUsers { .. } | Statement::Kill { .. } | Statement::Accounts { .. } | Statement::Archive(_)
+        | Statement::CatalogDatabase(_),
     Recycle: Statement::Recycle { .. },
     Pipeline: Statement::Pipeline { .. } | Statement::SkipPipelineFile { .. } | Statement::Mirror(_),
     Begin: Statement::Begin { .. } | Statement::BeginIsolated { .. },

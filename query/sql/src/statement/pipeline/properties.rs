@@ -7,8 +7,8 @@ use serde_json::Value;
 
 use crate::SqlError;
 
-/// Stands for the credentials in SHOW CREATE PIPELINE.
-pub(super) const REDACTED: &str = "<CREDENTIALS REDACTED>";
+/// Stands for the credentials in SHOW CREATE PIPELINE and SHOW CREATE DATABASE.
+pub(crate) const REDACTED: &str = "<CREDENTIALS REDACTED>";
 
 /// A CONFIG key that contains one of these has a secret value.
 const SECRET_KEYS: [&str; 9] =
@@ -53,7 +53,7 @@ impl PipelineProperties {
         Ok(PipelineProperties(properties))
     }
 
-    pub(super) fn to_json(&self) -> String {
+    pub(crate) fn to_json(&self) -> String {
         Value::Object(self.0.iter().map(|(key, value)| (key.clone(), Value::from(value.as_str()))).collect()).to_string()
     }
 }
