@@ -68,6 +68,7 @@ mod integer_key_groups;
 mod isolation;
 mod join_paths;
 mod json_paths;
+mod lake_catalogs;
 mod large_changes;
 #[path = "../leaves/mod.rs"]
 mod leaves;
