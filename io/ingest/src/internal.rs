@@ -2,6 +2,7 @@
 
 pub use crate::codec::outcome::{decode_outcome, encode_outcome};
 pub use crate::codec::task::{decode_task, encode_task};
+pub use crate::format::avro::value::{AvroValue, read_avro_values};
 pub use crate::position::{Edges, FilePosition, Fingerprint, RecordPosition, Resume, State};
 pub use crate::reader::{BatchReader, SliceReader};
 pub use crate::slice::{FileSlice, Report, Slice, SliceProgress};

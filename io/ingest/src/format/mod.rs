@@ -1,6 +1,6 @@
 //! Decodes files and messages into fields, with the splitter, value parsers and Parquet reader of COPY.
 
-mod avro;
+pub(crate) mod avro;
 mod blocks;
 mod csv;
 mod decoder;

@@ -51,13 +51,19 @@ fn header(input: &mut &[u8]) -> std::result::Result<Header, Malformed> {
 
 /// Reads containers. Consecutive ones with the same schema share it, so that their records form one batch.
 pub(super) struct Containers<'a> {
-    pub projection: Projection<'a>,
+    pub memory: &'a Memory,
+    /// `None`: records keep the writer's schema.
+    projection: Option<Projection<'a>>,
     last_schema: Option<(String, Arc<Type>)>,
 }
 
 impl<'a> Containers<'a> {
     pub fn new(projection: Projection<'a>) -> Containers<'a> {
-        Containers { projection, last_schema: None }
+        Containers { projection: Some(projection), ..Containers::unprojected(&projection.fields.memory) }
+    }
+
+    pub fn unprojected(memory: &'a Memory) -> Containers<'a> {
+        Containers { memory, projection: None, last_schema: None }
     }
 
     pub fn read(&mut self, input: &mut Input<'_>, visit: &mut dyn FnMut(Record<'_>) -> Result<()>) -> Result<()> {
@@ -65,12 +71,12 @@ impl<'a> Containers<'a> {
         let schema = match &self.last_schema {
             Some((text, schema)) if *text == header.schema => Arc::clone(schema),
             _ => Type::parse(&header.schema, &[])
-                .and_then(|schema| self.projection.apply(&schema))
+                .and_then(|schema| self.projection.map_or(Ok(schema.clone()), |projection| projection.apply(&schema)))
                 .map_err(|reason| input.damaged(&reason))?,
         };
         self.last_schema = Some((header.schema, Arc::clone(&schema)));
         let (mut block, mut normalized) = (Vec::new(), Vec::new());
-        let memory = &self.projection.fields.memory;
+        let memory = self.memory;
         let mut reserved = memory.reserve(0)?;
         while !input.peek()?.is_empty() {
             let count = input.parse(datum::long)?;

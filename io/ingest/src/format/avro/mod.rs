@@ -12,6 +12,7 @@ mod projection;
 mod registry;
 mod schema;
 pub(super) mod unions;
+pub(crate) mod value;
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -194,7 +195,7 @@ fn read_value<'a>(
 
 /// Reads the container twice, so that no record of a damaged message is loaded.
 fn read_container(containers: &mut Containers<'_>, index: usize, message: &[u8], batcher: &mut Batcher<'_>) -> Result<()> {
-    let (origin, memory) = (batcher.source.origin(index), &containers.projection.fields.memory);
+    let (origin, memory) = (batcher.source.origin(index), containers.memory);
     let (mut first, mut second) = (message, message);
     match containers.read(&mut Input::new(&mut first, origin.clone(), memory)?, &mut |_| Ok(())) {
         Ok(()) => containers.read(&mut Input::new(&mut second, origin, memory)?, &mut |record| batcher.push(index, record)),
