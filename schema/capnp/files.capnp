@@ -18,6 +18,15 @@ struct Table {
   # The following fields need feature level 1.
   splitsText @8 :Bool;       # delimited text is read by byte ranges
   target @9 :Target;         # set for COPY and LOAD DATA; `constants` then has the values of `key=value` folders
+  # The following field needs feature level 2.
+  snapshot @10 :Snapshot;    # set for an Iceberg or Delta Lake table, which has only a name besides
+}
+
+# The leaf reads the metadata itself, and selects its share of the files.
+struct Snapshot {
+  identity @0 :Data;         # JSON that pins the version, as io/lake writes it
+  share @1 :UInt32;
+  of @2 :UInt32;
 }
 
 # The table whose column types and defaults the files are parsed with.

@@ -34,9 +34,13 @@ impl Executor<'_> {
         add_inputs(&mut all, scan, &residual);
         let mut layout = layout_of(all.iter().copied());
         add_inputs(&mut all, scan, &scan.filters);
-        if let Some(files) = parquet {
-            for (column, read) in layout.columns.iter_mut().zip(&all) {
-                add_claims(column, files.claims(read.ordinal, read.field.ty), self.is_blocking && files.allows_claims());
+        let budget = self.ctx.budget();
+        let _budget = budget.enter();
+        let parquet = parquet.map(|files| (files, pruning_filters(scan, files, &self.parameters, &self.ctx.settings)));
+        if let Some((files, filters)) = &parquet {
+            let columns: Vec<_> = all.iter().take(layout.columns.len()).map(|read| (read.ordinal, read.field.ty)).collect();
+            for (column, claims) in layout.columns.iter_mut().zip(files.scan_claims(&columns, filters)) {
+                add_claims(column, claims, self.is_blocking && files.allows_claims());
             }
         }
         if scope.partition.is_some_and(|partition| partition > 0) {
@@ -50,11 +54,8 @@ impl Executor<'_> {
             ColumnRequest { ordinal: column.ordinal, ty: column.field.ty, paths }
         };
         let requests = all.iter().enumerate().map(request).collect();
-        let budget = self.ctx.budget();
-        let _budget = budget.enter();
         let reader = match parquet {
-            Some(files) => {
-                let filters = pruning_filters(scan, files, &self.parameters, &self.ctx.settings);
+            Some((files, filters)) => {
                 let mut reader = ParquetScan::new(Arc::clone(files), requests, filters, layout.clone());
                 self.push_filters(&mut reader, scan, &pushed, &all, scope)?;
                 Reader::Parquet(Box::new(reader))

@@ -17,7 +17,9 @@ impl PartialEq for Cancel {
 impl Eq for Cancel {}
 
 impl Cancel {
-    pub(crate) fn check(&self) -> io::Result<()> {
+    /// Fails once the flag is set.
+    #[doc(hidden)]
+    pub fn check(&self) -> io::Result<()> {
         if self.0.load(Ordering::Relaxed) { Err(io::Error::other("reading was cancelled")) } else { Ok(()) }
     }
 

@@ -55,8 +55,10 @@ impl ColumnRequest {
 
 /// Bounds of a column's values, an element for each part; NULL where they are not known.
 #[derive(Clone)]
-pub(crate) struct Bounds {
+pub struct Bounds {
+    /// No value is smaller.
     pub min: ArrayRef,
+    /// No value is larger.
     pub max: ArrayRef,
     /// NULLs of each part, if that is known.
     pub nulls: Option<UInt64Array>,
@@ -109,7 +111,8 @@ impl Filters {
     }
 
     /// The columns that must equal one of some constants.
-    pub(crate) fn equalities(&self) -> impl Iterator<Item = (&str, &[Literal])> {
+    #[doc(hidden)]
+    pub fn equalities(&self) -> impl Iterator<Item = (&str, &[Literal])> {
         self.lookups.iter().filter_map(|(id, values)| Some((self.name(*id)?, &values[..])))
     }
 
@@ -124,7 +127,8 @@ impl Filters {
     }
 
     /// For each of `parts`, whether one of its rows may pass. `bounds` has those of a column by its name, where they are known.
-    pub(crate) fn keep(&self, parts: usize, bounds: &dyn Fn(&str) -> Option<Bounds>) -> Vec<bool> {
+    #[doc(hidden)]
+    pub fn keep(&self, parts: usize, bounds: &dyn Fn(&str) -> Option<Bounds>) -> Vec<bool> {
         let mut kept = vec![true; parts];
         for mask in self.conjuncts.iter().filter_map(|conjunct| conjunct.may_pass(&|column| self.bounds(column, bounds))) {
             kept.iter_mut().zip(mask).for_each(|(kept, possible)| *kept &= possible);

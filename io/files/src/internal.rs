@@ -5,18 +5,25 @@ use encoding_rs::Encoding;
 use stoa_functions::internal::CastRules;
 
 use crate::Column;
+pub use crate::allowed::{confined, is_below_address, leaves_folders};
 pub use crate::blocks::{Block, Blocks, Carry, PendingBlock};
 use crate::decode::reason;
 pub use crate::delimited::{
     Candidates, Fit, Separators, Spacing, TITLE_ROWS, Trailing, Unpadded, Width, candidates, has_spreadsheet_start, is_title,
     may_group_with_points, spacing,
 };
+pub use crate::filter::Bounds;
 pub use crate::input::{TextStorage, decompressed, is_compressed, open_text};
 pub use crate::interchange::{assign, export_instants};
 pub use crate::json::framing::{Arrays, Cursor as JsonCursor, Frame, Framing, Scope, indent};
 pub use crate::json::root::Document;
-pub use crate::many::lake::{check_listed as refuse_lake_keys, check_local as refuse_lake_files};
+pub use crate::many::lake::{LakeFormat, check_listed as refuse_lake_keys, check_local as refuse_lake_files};
+pub use crate::many::{percent_decoded, read_fields};
+pub use crate::parquet::cache::memory_limit;
 pub use crate::pushdown::{Pruning, keeps_order};
+pub use crate::remote::store as remote_store;
+pub use crate::sized_cache::SizedCache;
+pub use crate::snapshot::{DataFile, FieldType, Manifest, Snapshot, TableField, TableSchema};
 pub use crate::table::{match_names, name_position, names_columns};
 pub use crate::values::temporal::discards_offset;
 use crate::values::{Forms, Texts};

@@ -4,6 +4,7 @@
 //!
 //! Every detected property is one of the `Options`, so users can override it.
 
+mod allowed;
 mod arrays;
 mod arrow_file;
 mod arrow_messages;
@@ -32,6 +33,8 @@ mod pushdown;
 mod remote;
 mod row_filter;
 mod sink;
+mod sized_cache;
+mod snapshot;
 mod source;
 mod table;
 mod values;

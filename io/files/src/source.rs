@@ -64,6 +64,15 @@ impl Source {
         Ok(Source { content, casts: CastRules::default(), progress, tolerant: options.skip_bad_rows > 0 })
     }
 
+    pub(crate) fn of_parquet(file: parquet::File) -> Source {
+        Source {
+            content: Content::Parquet(Box::new(file)),
+            casts: CastRules::default(),
+            progress: Arc::new(|_| ()),
+            tolerant: false,
+        }
+    }
+
     /// Names and types of the columns.
     ///
     /// # Errors

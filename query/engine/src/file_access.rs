@@ -1,9 +1,10 @@
 //! Which files statements may read and write.
 
-use std::path::{Component, Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use stoa_admin::{AdminCommand, BackupsCommand};
+use stoa_files::internal::{confined, leaves_folders};
 use stoa_files::{Cancel, SeenFile, is_below};
 use url::Url;
 
@@ -34,6 +35,11 @@ impl FileAccess {
         }
     }
 
+    /// The same, unless that leaves no file.
+    pub(crate) fn allowed_folders(&self) -> Result<Option<&[PathBuf]>> {
+        if matches!(self.folders(), Some([])) { Err(Error::Invalid(NO_FOLDERS.into())) } else { Ok(self.folders()) }
+    }
+
     /// The files that a name, a pattern or a folder stands for, to be read.
     ///
     /// # Errors
@@ -49,9 +55,7 @@ impl FileAccess {
         let Some(folders) = self.folders() else { return Ok(stoa_files::expand_cancellable(name, cancel)?) };
         let path = below(folders, name)?;
         let found = stoa_files::expand_cancellable(&path.to_string_lossy(), cancel)?;
-        // A link may lead elsewhere.
-        let is_within = |file: &PathBuf| file.canonicalize().map_or(true, |file| is_below(folders, &file));
-        if found.iter().all(is_within) { Ok(found) } else { Err(elsewhere(name)) }
+        if found.iter().any(|file| leaves_folders(folders, file)) { Err(elsewhere(name)) } else { Ok(found) }
     }
 
     /// How files that were found are now, for other nodes with the same folders; `None`: those do not have them.
@@ -132,39 +136,16 @@ fn elsewhere(name: &str) -> Error {
 
 /// A name as a path below one of the folders, by its text.
 fn below(folders: &[PathBuf], name: &str) -> Result<PathBuf> {
-    let first = folders.first().ok_or_else(|| Error::Invalid(NO_FOLDERS.into()))?;
-    let path = if stoa_files::is_address(Path::new(name)) { name.into() } else { first.join(name) };
-    if stoa_files::is_address(&path) {
-        let address = path.to_string_lossy();
-        let is_within = folders.iter().any(|folder| is_below_address(&folder.to_string_lossy(), &address));
-        return if is_within { Ok(path) } else { Err(elsewhere(name)) };
+    if folders.is_empty() {
+        return Err(Error::Invalid(NO_FOLDERS.into()));
     }
-    let climbs = path.components().any(|part| part == Component::ParentDir);
-    let is_place = name.contains("://") || name == "-";
-    let within = folders.iter().any(|folder| path.starts_with(folder));
-    if climbs || is_place || !within { Err(elsewhere(name)) } else { Ok(path) }
-}
-
-/// Whether an address is below another one. Both are compared as written and as parsed, since parsing removes tabs and resolves `..`.
-pub(crate) fn is_below_address(folder: &str, name: &str) -> bool {
-    // A pattern is listed from the folder before its first wildcard, whatever follows that.
-    let lists_elsewhere = name.split_once('*').is_some_and(|(prefix, _)| !is_below_address(folder, prefix));
-    if lists_elsewhere || !name.strip_prefix(folder.trim_end_matches('/')).is_some_and(|rest| rest.starts_with('/')) {
-        return false;
-    }
-    let (Ok(folder), Ok(url)) = (Url::parse(folder), Url::parse(name)) else { return false };
-    let rest = url.as_str().strip_prefix(folder.as_str().trim_end_matches('/')).and_then(|rest| rest.strip_prefix('/'));
-    let Some(rest) = rest.map(str::to_ascii_lowercase) else { return false };
-    // Web servers may decode a path, even twice, or drop `;` parameters before they resolve `..`. S3 keys are opaque.
-    let is_ambiguous = matches!(url.scheme(), "http" | "https")
-        && ["%0", "%25", "%2e", "%2f", "%5c", "%c0", "%c1", "%u", "%%"].iter().any(|escape| rest.contains(escape));
-    let climbs = rest.split('/').any(|part| part.starts_with(".."));
-    !is_ambiguous && !climbs && !rest.contains(['?', '#', '\\'])
+    confined(folders, name).ok_or_else(|| elsewhere(name))
 }
 
 #[cfg(test)]
 mod tests {
     use std::fs;
+    use std::path::Path;
 
     use super::*;
 

@@ -30,7 +30,7 @@ impl RemoteStore for Store {
     }
 
     fn is_below(&self, prefix: &str, address: &str) -> bool {
-        crate::file_access::is_below_address(prefix, address)
+        stoa_files::internal::is_below_address(prefix, address)
     }
 
     fn list(&self, prefix: &str, limit: usize, cancel: &Cancel) -> io::Result<Vec<String>> {

@@ -20,6 +20,6 @@ pub(crate) use text::{interval_texts, is_native_interval};
 
 type Result<T> = std::result::Result<T, arrow::error::ArrowError>;
 
-const UUID_EXTENSION: &str = "arrow.uuid";
+pub(crate) const UUID_EXTENSION: &str = "arrow.uuid";
 /// Field metadata with the labels of a Polars `Enum`, each as `length;label`.
 const POLARS_ENUM_KEY: &str = "_PL_ENUM_VALUES2";

@@ -4,15 +4,46 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::Cancel;
 use crate::remote::store;
+use crate::{Cancel, Error};
 
 /// Folders above a remote prefix that are probed, and keys listed per probe.
 const PROBED_LEVELS: usize = 8;
 const PROBED_KEYS: usize = 1000;
 
+/// A table format that has a reader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LakeFormat {
+    /// Apache Iceberg.
+    Iceberg,
+    /// Delta Lake.
+    Delta,
+}
+
+impl LakeFormat {
+    /// The format of the table whose own folder [`crate::expand`] has refused with this error.
+    #[must_use]
+    pub fn of_refused(error: &Error) -> Option<LakeFormat> {
+        let Error::File { source, .. } = error else { return None };
+        source.get_ref()?.downcast_ref::<Refused>().filter(|refused| refused.is_named)?.format.reader.map(|(format, _)| format)
+    }
+}
+
+/// Files that belong to a table.
+#[derive(Debug, thiserror::Error)]
+#[error("the files of the {} table in '{root}' can contain deleted and outdated rows: {}", .format.name, .format.advice())]
+struct Refused {
+    format: &'static TableFormat,
+    root: String,
+    /// The root itself was asked for.
+    is_named: bool,
+}
+
+#[derive(Debug)]
 struct TableFormat {
     name: &'static str,
+    /// With its table function.
+    reader: Option<(LakeFormat, &'static str)>,
     /// The metadata folder in the root of a table.
     folder: &'static str,
     /// Whether a file in that folder identifies the format.
@@ -20,10 +51,16 @@ struct TableFormat {
 }
 
 static FORMATS: [TableFormat; 3] = [
-    TableFormat { name: "Delta Lake", folder: "_delta_log", is_marker: |_| true },
-    TableFormat { name: "Apache Hudi", folder: ".hoodie", is_marker: |_| true },
+    TableFormat {
+        name: "Delta Lake",
+        reader: Some((LakeFormat::Delta, "delta_scan")),
+        folder: "_delta_log",
+        is_marker: |_| true,
+    },
+    TableFormat { name: "Apache Hudi", reader: None, folder: ".hoodie", is_marker: |_| true },
     TableFormat {
         name: "Apache Iceberg",
+        reader: Some((LakeFormat::Iceberg, "iceberg_scan")),
         folder: "metadata",
         is_marker: |file| {
             [".metadata.json", ".metadata.json.gz", "version-hint.text", "-m0.avro"].iter().any(|end| file.ends_with(end))
@@ -32,9 +69,15 @@ static FORMATS: [TableFormat; 3] = [
 ];
 
 impl TableFormat {
-    fn error(&self, root: &str) -> io::Error {
-        let why = "can contain deleted and outdated rows: export the table, or list its current files by name";
-        io::Error::other(format!("{} tables are not supported, and the files in '{root}' {why}", self.name))
+    fn error(&'static self, root: &str, is_named: bool) -> io::Error {
+        io::Error::other(Refused { format: self, root: root.to_owned(), is_named })
+    }
+
+    fn advice(&self) -> String {
+        match self.reader {
+            Some((_, function)) => format!("query it with {function}, or list its current files by name"),
+            None => "this format is not supported, so export the table, or list its current files by name".to_owned(),
+        }
     }
 }
 
@@ -43,8 +86,8 @@ fn is_data_file(file: &Path) -> bool {
     file.extension().is_none_or(|end| ["parquet", "orc", "avro"].iter().any(|known| end.eq_ignore_ascii_case(known)))
 }
 
-/// Fails if a local folder is the root of a table.
-pub(super) fn check_folder(root: &Path) -> io::Result<()> {
+/// Fails if a local folder is the root of a table. `is_named`: the user has asked for this folder.
+pub(super) fn check_folder(root: &Path, is_named: bool) -> io::Result<()> {
     let is_root = |format: &&TableFormat| {
         let entries = std::fs::read_dir(root.join(format.folder));
         // The empty name stands for the folder itself.
@@ -52,7 +95,7 @@ pub(super) fn check_folder(root: &Path) -> io::Result<()> {
             (format.is_marker)("") || entries.flatten().any(|entry| (format.is_marker)(&entry.file_name().to_string_lossy()))
         })
     };
-    FORMATS.iter().find(is_root).map_or(Ok(()), |format| Err(format.error(&root.to_string_lossy())))
+    FORMATS.iter().find(is_root).map_or(Ok(()), |format| Err(format.error(&root.to_string_lossy(), is_named)))
 }
 
 /// Fails if a local file is a data file of a table.
@@ -63,7 +106,7 @@ pub fn check_local(files: &[PathBuf]) -> io::Result<()> {
     let parents: BTreeSet<&Path> = files.iter().filter(|file| is_data_file(file)).filter_map(|file| file.parent()).collect();
     let parents: Vec<PathBuf> = parents.iter().filter_map(|parent| parent.join(".").canonicalize().ok()).collect();
     let roots: BTreeSet<&Path> = parents.iter().flat_map(|parent| parent.ancestors()).collect();
-    roots.into_iter().try_for_each(check_folder)
+    roots.into_iter().try_for_each(|root| check_folder(root, false))
 }
 
 /// The folders above an address or an object key, from the nearest one up to the bucket, which is empty for a key.
@@ -87,12 +130,12 @@ fn marked_table(name: &str) -> Option<(&str, &'static TableFormat)> {
 /// # Errors
 /// Names the table and its format.
 pub fn check_listed<'a>(files: impl IntoIterator<Item = &'a str>, listed: impl IntoIterator<Item = &'a str>) -> io::Result<()> {
-    let tables: BTreeMap<&str, &TableFormat> = listed.into_iter().filter_map(marked_table).collect();
+    let tables: BTreeMap<&str, &'static TableFormat> = listed.into_iter().filter_map(marked_table).collect();
     if tables.is_empty() {
         return Ok(());
     }
     let mut folders = files.into_iter().filter(|file| is_data_file(Path::new(file))).flat_map(ancestors);
-    folders.try_for_each(|root| tables.get(root).map_or(Ok(()), |format| Err(format.error(root))))
+    folders.try_for_each(|root| tables.get(root).map_or(Ok(()), |format| Err(format.error(root, false))))
 }
 
 /// Fails if a remote file is a data file of a table. `listed` has all files below `prefix`.
@@ -101,15 +144,15 @@ pub(super) fn check_remote(files: &[&str], prefix: &str, listed: &[String], canc
         return Ok(());
     }
     check_listed(files.iter().copied(), listed.iter().map(String::as_str))?;
-    check_prefixes(&ancestors(prefix).skip(1).take(PROBED_LEVELS).collect::<Vec<_>>(), cancel)
+    check_prefixes(&ancestors(prefix).skip(1).take(PROBED_LEVELS).collect::<Vec<_>>(), false, cancel)
 }
 
 /// Fails if a remote prefix is the root of a table. A prefix that cannot be listed passes, since access often ends at a folder.
-pub(super) fn check_prefixes(roots: &[&str], cancel: &Cancel) -> io::Result<()> {
+pub(super) fn check_prefixes(roots: &[&str], are_named: bool, cancel: &Cancel) -> io::Result<()> {
     let store = store()?;
-    let probe = &|root: &str, format: &TableFormat| {
+    let probe = &|root: &str, format: &'static TableFormat| {
         let files = store.list(&format!("{root}/{}/", format.folder), PROBED_KEYS, cancel).unwrap_or_default();
-        if files.iter().any(|file| (format.is_marker)(file)) { Err(format.error(root)) } else { cancel.check() }
+        if files.iter().any(|file| (format.is_marker)(file)) { Err(format.error(root, are_named)) } else { cancel.check() }
     };
     std::thread::scope(|scope| {
         let mut probes = vec![];

@@ -31,7 +31,7 @@ pub fn expand_cancellable(name: &str, cancel: &Cancel) -> Result<Vec<PathBuf>> {
     }
     let mut files = vec![];
     if path.is_dir() {
-        lake::check_folder(path).and_then(|()| walk(path, &mut files, cancel)).map_err(Error::file(path))?;
+        lake::check_folder(path, true).and_then(|()| walk(path, &mut files, cancel)).map_err(Error::file(path))?;
     } else if !name.contains(['*', '?', '[']) || path.exists() {
         return Ok(vec![path.to_owned()]);
     } else {
@@ -81,8 +81,8 @@ fn walk(folder: &Path, files: &mut Vec<PathBuf>, cancel: &Cancel) -> io::Result<
 fn remote(name: &str, cancel: &Cancel) -> io::Result<Vec<PathBuf>> {
     let path = without_query(Path::new(name));
     let Some(star) = path.to_string_lossy().find('*') else {
-        if !is_web(name) && path.extension().is_none() {
-            lake::check_prefixes(&[name.trim_end_matches('/')], cancel)?;
+        if !is_web(name) && (path.extension().is_none() || name.ends_with('/')) {
+            lake::check_prefixes(&[name.trim_end_matches('/')], true, cancel)?;
         }
         return Ok(vec![name.into()]);
     };

@@ -10,6 +10,8 @@ mod row_groups;
 mod schema;
 mod seen;
 mod share;
+mod snapshot;
+mod snapshot_statistics;
 mod statistics;
 mod stream;
 
@@ -30,12 +32,14 @@ use crate::{
 
 pub use self::listing::{expand, expand_cancellable};
 pub(crate) use self::narrowing::{check_leaves, may_narrow};
+pub use self::paths::decoded as percent_decoded;
 pub(crate) use self::paths::{NULL_FOLDER, is_plain_in_folder};
 pub(crate) use self::reading::in_types_of;
 pub(crate) use self::schema::Found;
 pub use self::seen::{SeenFile, is_below};
 pub(crate) use self::share::Part;
 pub use self::share::{ShareReader, SharedTable, read_share, write_share};
+pub use self::snapshot::read_fields;
 pub use self::stream::Stream;
 
 /// Files whose columns are looked at before any row is read, if not all are asked for.
@@ -51,6 +55,9 @@ pub struct Files {
     parts: Vec<(SeenFile, Part)>,
     /// See [`Files::for_load`].
     target: Option<load::Target>,
+    /// See [`Files::of_snapshot`]. It has no paths: each scan reads other `Files`, which are `selected`.
+    snapshot: Option<snapshot::Unselected>,
+    selected: Option<snapshot::Selected>,
     /// How many files the whole table has.
     count: usize,
     /// The first of them is the first here.

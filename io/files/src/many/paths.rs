@@ -61,7 +61,8 @@ fn pairs(path: &Path) -> Vec<(String, Option<String>)> {
 }
 
 /// A name without the `%3A` of characters that folders do not have.
-pub(super) fn decoded(text: &str) -> String {
+#[must_use]
+pub fn decoded(text: &str) -> String {
     let (mut out, mut rest) = (Vec::with_capacity(text.len()), text.as_bytes());
     while let [byte, after @ ..] = rest {
         let hex = |at: usize| after.get(at).and_then(|byte| char::from(*byte).to_digit(16)).map(|digit| digit as u8);

@@ -105,6 +105,9 @@ impl Files {
         threads: usize,
         sink: &mut S,
     ) -> std::result::Result<(), S::Error> {
+        if let Some(selected) = self.select(columns, filters)? {
+            return selected.read(columns, filters, threads, sink);
+        }
         let wanted = self.wanted(filters);
         if let [file] = wanted[..] {
             return self.read_one(file, columns, filters, threads, sink);
@@ -159,9 +162,13 @@ impl Files {
         (0..self.paths.len()).filter(|file| kept[*file]).collect()
     }
 
-    /// What is read of a file; `None`: nothing.
-    pub(super) fn wanted_of(&self, file: usize, filters: &Filters) -> Result<Option<Source>> {
-        self.own_part(file, self.source(file)?.filtered(filters))
+    /// What is read of a file, and the table that its rows are for; `None`: nothing.
+    pub(super) fn wanted_of(&self, file: usize, columns: &[u32], filters: &Filters) -> Result<Option<(Source, Table)>> {
+        if let Some(selected) = &self.selected {
+            return selected.open(self, file, columns, filters).map(Some);
+        }
+        let source = self.own_part(file, self.source(file)?.filtered(filters))?;
+        Ok(source.map(|source| (source, self.table(columns.iter().map(|at| *at as usize), &filters.requests, file))))
     }
 
     /// Restricts an open file to the part of this share.
@@ -184,8 +191,7 @@ impl Files {
         if let Some(target) = &self.target {
             return self.load_one(file, target, threads, sink);
         }
-        let table = self.table(columns.iter().map(|at| *at as usize), &filters.requests, file);
-        let Some(source) = self.wanted_of(file, filters)? else { return Ok(()) };
+        let Some((source, table)) = self.wanted_of(file, columns, filters)? else { return Ok(()) };
         source.read(&table, threads, &mut Fitted { table: &table, path: &self.paths[file], sink })
     }
 }

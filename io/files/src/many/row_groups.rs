@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 
 use super::Files;
 use crate::parquet::{Part, Projected, Scanner};
-use crate::{Filters, Result, Source};
+use crate::{Filters, Result};
 
 /// The low bits of a position count the batches of a row group.
 const BATCH_BITS: u32 = 32;
@@ -78,9 +78,10 @@ impl RowGroups {
         while left.parts.is_empty()
             && let Some(file) = left.files.next()
         {
-            if let Some(parquet) = files.wanted_of(file, filters)?.and_then(Source::into_parquet) {
-                let (projected, mut parts) =
-                    parquet.projected(files.table(columns.iter().map(|at| *at as usize), &filters.requests, file))?;
+            if let Some((source, table)) = files.wanted_of(file, columns, filters)?
+                && let Some(parquet) = source.into_parquet()
+            {
+                let (projected, mut parts) = parquet.projected(table)?;
                 projected.sort_for_top(&mut parts);
                 let parts = projected.split(parts, self.workers_per_file);
                 left.parts.extend(parts.into_iter().rev().map(|part| (projected.clone(), part)));

@@ -2,7 +2,8 @@
 //!
 //! All shares of a table together have each of its rows once. For that the files, one behind the other, are cut at equal distances. What is read as
 //! a whole, a row group of a Parquet file or all of another file, belongs to the share that has its middle. Delimited text may instead
-//! be cut at record boundaries: see [`SharedTable::splitting_text`].
+//! be cut at record boundaries: see [`SharedTable::splitting_text`]. The share of a snapshot only identifies it, and its reader selects
+//! the files.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -21,6 +22,8 @@ use stoa_schema::limits::{MAX_LIST, MAX_PLAN_BYTES, plan_reader_options};
 use super::Files;
 use super::load::Target;
 use super::seen::{SeenFile, Version};
+use super::statistics::VALUE_BYTES;
+use crate::snapshot::Snapshot;
 use crate::source::is_named_parquet;
 use crate::{Cancel, Error, Options, Result, Table, evidence};
 
@@ -47,6 +50,11 @@ pub(crate) struct Part {
 }
 
 impl Part {
+    /// One of so many equal parts of a Parquet file.
+    pub(super) fn fraction(part: usize, of: usize) -> Part {
+        Part { bytes: of as u64, range: part as u64..part as u64 + 1, splits_text: false }
+    }
+
     /// Its bytes, if delimited text is cut there.
     pub fn text_range(&self) -> Option<Range<u64>> {
         (self.splits_text && self.range != (0..self.bytes)).then(|| self.range.clone())
@@ -111,17 +119,27 @@ impl SharedTable {
         !self.files.paths.iter().all(|path| is_named_parquet(path, &self.files.options))
     }
 
-    /// Bytes of all files.
+    /// Bytes of all files; an estimate for a snapshot.
     #[must_use]
     pub fn bytes(&self) -> u64 {
-        self.seen.iter().map(|file| file.bytes).sum()
+        match &self.files.snapshot {
+            Some(table) => table.snapshot.rows().saturating_mul((VALUE_BYTES * self.files.columns.len()) as u64),
+            None => self.seen.iter().map(|file| file.bytes).sum(),
+        }
     }
 
     fn write(&self, share: usize, of: usize, mut to: wire::table::Builder<'_>) -> Result<()> {
+        to.set_name(&self.name);
+        if let Some(table) = &self.files.snapshot {
+            let mut to = to.init_snapshot();
+            to.set_share(share as u32);
+            to.set_of(of as u32);
+            to.set_identity(&table.snapshot.encode());
+            return Ok(());
+        }
         let mut parts = parts(self.seen.iter().map(|file| file.bytes), share, of);
         parts.retain(|(file, part)| self.seen[*file].is_versioned() || part.has_middle());
         let files: Vec<usize> = parts.iter().map(|(file, _)| *file).collect();
-        to.set_name(&self.name);
         write_options(&self.options, to.reborrow().init_options(self.options.len() as u32));
         let forms = self.files.forms.forms_beyond(&self.files.options);
         write_options(&forms, to.reborrow().init_forms(forms.len() as u32));
@@ -193,13 +211,26 @@ impl ShareReader<'_> {
     /// # Errors
     /// As [`read_share`].
     pub fn read(&self, message: &[u8]) -> Result<Vec<(String, Arc<Files>)>> {
+        self.read_with(message, &no_snapshots)
+    }
+
+    /// As [`ShareReader::read`], also for shares of snapshots.
+    ///
+    /// # Errors
+    /// As [`read_share`].
+    #[doc(hidden)]
+    pub fn read_with(&self, message: &[u8], open: OpenSnapshot<'_>) -> Result<Vec<(String, Arc<Files>)>> {
         let mut rest = message;
         let message = serialize::read_message(&mut rest, plan_reader_options(message.len())).map_err(malformed)?;
         let share = message.get_root::<wire::share::Reader<'_>>().map_err(malformed)?;
         if text(share.get_version())? != env!("CARGO_PKG_VERSION") {
             return Err(malformed("it comes from another version, which may parse files differently"));
         }
-        share.get_tables().map_err(malformed)?.iter().map(|table| read_table(table, self)).collect()
+        let read = |table: wire::table::Reader<'_>| match table.has_snapshot() {
+            true => read_snapshot(table, open, &self.cancel),
+            false => read_table(table, self),
+        };
+        share.get_tables().map_err(malformed)?.iter().map(read).collect()
     }
 
     /// Checks that the files of a share are below these folders, and that the first one of each table is accessible.
@@ -207,11 +238,37 @@ impl ShareReader<'_> {
     /// # Errors
     /// The reason why this process cannot read them.
     pub fn probe(message: &[u8], folders: &[PathBuf]) -> Result<()> {
+        ShareReader::probe_with(message, folders, &no_snapshots)
+    }
+
+    /// As [`ShareReader::probe`], also for shares of snapshots.
+    ///
+    /// # Errors
+    /// As that function.
+    #[doc(hidden)]
+    pub fn probe_with(message: &[u8], folders: &[PathBuf], open: OpenSnapshot<'_>) -> Result<()> {
         let reader = ShareReader { folders, tables: &|_| Some(Table::default()), cancel: Cancel::default() };
-        let tables = reader.read(message)?;
+        let tables = reader.read_with(message, open)?;
         let mut first = tables.iter().filter_map(|(_, files)| files.parts.first().zip(files.paths.first()));
         first.try_for_each(|((seen, _), path)| seen.check(path, &reader.cancel))
     }
+}
+
+/// Opens a snapshot from the result of [`Snapshot::encode`].
+type OpenSnapshot<'a> = &'a dyn Fn(&[u8]) -> Result<Arc<dyn Snapshot>>;
+
+fn no_snapshots(_: &[u8]) -> Result<Arc<dyn Snapshot>> {
+    Err(malformed("this reader does not support Iceberg and Delta Lake tables"))
+}
+
+fn read_snapshot(table: wire::table::Reader<'_>, open: OpenSnapshot<'_>, cancel: &Cancel) -> Result<(String, Arc<Files>)> {
+    let from = table.get_snapshot().map_err(malformed)?;
+    if from.get_share() >= from.get_of() {
+        return Err(malformed("its number is out of range"));
+    }
+    let mut files = Files::of_snapshot(open(from.get_identity().map_err(malformed)?)?, cancel)?;
+    files.snapshot.iter_mut().for_each(|own| own.share = (from.get_share() as usize, from.get_of() as usize));
+    Ok((text(table.get_name())?, Arc::new(files)))
 }
 
 fn write_target(Target { table, casts }: &Target, mut to: wire::target::Builder<'_>) {

@@ -1,21 +1,26 @@
-//! Statistics of files for the optimizer and the executor: from Parquet footers, or else from file sizes.
+//! Statistics of files for the optimizer and the executor: from manifests or Parquet footers, or else from file sizes.
 
 use std::path::Path;
 use std::sync::atomic::Ordering;
 
 use stoa_plan::{ColumnStatistics, DataType, TableStatistics};
 
+use super::snapshot_statistics::summarize;
 use super::{Files, LOOKED_AT};
-use crate::ColumnClaims;
 use crate::parquet::ColumnSummary;
+use crate::{ColumnClaims, Filters};
 
 /// Bytes of a value in a text, about.
-const VALUE_BYTES: usize = 8;
+pub(super) const VALUE_BYTES: usize = 8;
 /// Bytes of a pipe, and of a file at an address: what may be large is rather not the build side of a join.
 const UNKNOWN_BYTES: u64 = 1 << 28;
 
 fn bytes(path: &Path) -> f64 {
     std::fs::metadata(path).ok().filter(std::fs::Metadata::is_file).map_or(UNKNOWN_BYTES, |about| about.len().max(1)) as f64
+}
+
+fn claims(summary: Option<ColumnSummary>, ty: DataType) -> ColumnClaims {
+    summary.filter(|summary| summary.ty == ty).map(|summary| summary.claims()).unwrap_or_default()
 }
 
 impl Files {
@@ -26,7 +31,19 @@ impl Files {
         TableStatistics { rows: self.estimated_rows(), columns: (0..self.columns.len()).map(column).collect(), partitions: 1 }
     }
 
+    /// Lets [`Files::statistics`] of a snapshot describe its columns. This reads all manifests, which pays only if the table is joined.
+    #[doc(hidden)]
+    pub fn gather_statistics(&self) {
+        if let Some(table) = &self.snapshot {
+            let columns: Vec<usize> = (0..self.columns.len()).collect();
+            table.summaries.get_or_init(|| summarize(&*table.snapshot, &columns, &Filters::default(), &self.options.cancel));
+        }
+    }
+
     fn estimated_rows(&self) -> u64 {
+        if let Some(table) = &self.snapshot {
+            return table.snapshot.rows();
+        }
         if self.summaries.len() == self.paths.len() {
             return self.summaries.iter().map(|summary| summary.rows).fold(0, u64::saturating_add);
         }
@@ -40,6 +57,9 @@ impl Files {
 
     /// The summary of a column, if all files were inspected and have it in one type.
     fn summary(&self, column: usize) -> Option<ColumnSummary> {
+        if let Some(table) = &self.snapshot {
+            return *table.summaries.get()?.get(column)?;
+        }
         let (name, ty) = self.columns.get(column).filter(|_| self.summaries.len() == self.paths.len())?;
         let with_rows = self.summaries.iter().filter(|summary| summary.rows > 0);
         with_rows.map(|summary| summary.column(name).filter(|own| own.ty == *ty)).reduce(|a, b| Some(a?.merge(b?)))?
@@ -48,7 +68,20 @@ impl Files {
     /// What the footers say about a column that is read as `ty`.
     #[must_use]
     pub fn claims(&self, column: u32, ty: DataType) -> ColumnClaims {
-        self.summary(column as usize).filter(|summary| summary.ty == ty).map(|summary| summary.claims()).unwrap_or_default()
+        claims(self.summary(column as usize), ty)
+    }
+
+    /// As [`Files::claims`] for the columns of a scan. Those of a snapshot may hold only for the files that its filters keep.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn scan_claims(&self, columns: &[(u32, DataType)], filters: &Filters) -> Vec<ColumnClaims> {
+        let Some(table) = self.snapshot.as_ref().filter(|table| table.summaries.get().is_none() && self.allows_claims()) else {
+            return columns.iter().map(|(column, ty)| self.claims(*column, *ty)).collect();
+        };
+        let ordinals: Vec<usize> = columns.iter().map(|(column, _)| *column as usize).collect();
+        let summaries =
+            if columns.is_empty() { vec![] } else { summarize(&*table.snapshot, &ordinals, filters, &self.options.cancel) };
+        summaries.into_iter().zip(columns).map(|(summary, (_, ty))| claims(summary, *ty)).collect()
     }
 
     /// Lets scans rely on claims. The caller must repeat a statement that fails with [`Files::has_wrong_claims`].

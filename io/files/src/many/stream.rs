@@ -23,6 +23,8 @@ pub struct Stream {
     /// The row filters, unless all files are Parquet, whose reader applies them itself.
     late_filters: Option<RowFilters>,
     reading: OnceLock<Reading>,
+    /// Why the files of a snapshot could not be selected. The first reader gets it.
+    error: Option<Mutex<Option<Error>>>,
 }
 
 struct Wanted {
@@ -86,8 +88,12 @@ impl Files {
     #[must_use]
     pub fn stream(self: &Arc<Self>, columns: &[u32], mut filters: Filters, threads: usize) -> Stream {
         let late_filters = filters.rows.take_if(|_| !self.are_parquet());
-        let wanted = Arc::new(Wanted { files: self.clone(), columns: columns.to_vec(), filters });
-        Stream { wanted, threads, late_filters, reading: OnceLock::new() }
+        let (files, error) = match self.select(columns, &filters) {
+            Ok(selected) => (selected.map_or_else(|| self.clone(), Arc::new), None),
+            Err(error) => (self.clone(), Some(Mutex::new(Some(error)))),
+        };
+        let wanted = Arc::new(Wanted { files, columns: columns.to_vec(), filters });
+        Stream { wanted, threads, late_filters, reading: OnceLock::new(), error }
     }
 }
 
@@ -156,6 +162,9 @@ impl Stream {
     }
 
     fn take(&self, begin: impl FnOnce() -> Reading) -> Result<Option<(usize, RecordBatch)>> {
+        if let Some(error) = &self.error {
+            return error.lock().take().map_or(Ok(None), Err);
+        }
         let Wanted { files, columns, filters } = &*self.wanted;
         let rows = match self.reading.get_or_init(begin) {
             Reading::RowGroups(groups) => groups.any(files, columns, filters)?,

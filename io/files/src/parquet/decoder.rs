@@ -113,11 +113,7 @@ impl Decoder {
 
     /// Begins on a part. The library panics on some damaged files, which is an error here.
     fn new(of: &Arc<Projected>, part: &Part, positions: &[usize], purpose: Purpose) -> Result<Decoder> {
-        let groups = of.file.metadata.metadata().row_groups();
-        let first = groups[..part.group]
-            .iter()
-            .map(|group| group.num_rows().unsigned_abs())
-            .fold(1 + part.rows_before, u64::saturating_add);
+        let first = of.file.rows_before(part.group).saturating_add(1 + part.rows_before);
         let columns: Vec<_> = positions.iter().map(|at| of.columns[*at]).collect();
         let wanted = positions.iter().map(|at| of.table.columns[*at].clone()).collect();
         let table = Table { name: of.table.name.clone(), columns: wanted, order: None, ..of.table };
@@ -141,6 +137,10 @@ impl Decoder {
         };
         let (file, table, columns) = (&self.of.file, &self.table, &self.columns);
         let arranged = Arranged { table, stored: &file.stored, columns, casts: file.casts };
+        let batch = match &file.mapping {
+            Some(mapping) => batch.and_then(|batch| mapping.apply(batch, &self.read, &file.stored)),
+            None => batch,
+        };
         let batch = batch.map_err(|error| file.error(&error.to_string()))?;
         let batch =
             arranged.rows(&batch, &self.read, self.rows.start).map_err(|(cause, what)| file.error(&what).because(cause))?;

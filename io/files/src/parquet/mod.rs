@@ -3,13 +3,14 @@
 //! statistics exclude every row that a query wants are left out.
 
 mod bloom;
-mod cache;
+pub(crate) mod cache;
 mod chunks;
 mod codes;
 mod decoder;
 mod deltas;
 mod footer;
 pub(crate) mod logical_types;
+mod mapping;
 mod parts;
 mod pruning;
 mod selective;
@@ -27,6 +28,7 @@ use parking_lot::Mutex;
 use parquet::arrow::arrow_reader::{ArrowReaderMetadata, RowSelection};
 use parquet::basic::{ConvertedType, LogicalType, Type as Physical};
 use parquet::schema::types::Type;
+use roaring::RoaringBitmap;
 use stoa_functions::internal::CastRules;
 use stoa_plan::DataType;
 
@@ -34,6 +36,7 @@ pub use self::cache::limit_footer_cache;
 use self::decoder::Decoder;
 pub(crate) use self::decoder::Projected;
 use self::footer::Footer;
+use self::mapping::Mapping;
 pub(crate) use self::selective::Scanner;
 pub(crate) use self::statistics::{ColumnSummary, Summary};
 use crate::arrays::{Meaning, Stored};
@@ -63,6 +66,10 @@ pub(crate) struct File {
     pub filters: Filters,
     /// What is read; `None`: all.
     pub part: Option<many::Part>,
+    /// See [`File::map_to`].
+    mapping: Option<Mapping>,
+    /// The positions of rows that scans leave out. Only scans with row filters look at them.
+    pub deleted: RoaringBitmap,
 }
 
 /// What the values of a column mean beyond their type.
@@ -140,6 +147,8 @@ impl File {
             casts: None,
             filters: Filters::default(),
             part: None,
+            mapping: None,
+            deleted: RoaringBitmap::new(),
         })
     }
 
@@ -150,13 +159,21 @@ impl File {
 
     /// Its row count and the statistics of its columns.
     pub fn summary(&self) -> Arc<Summary> {
-        self.footer.summary.get_or_init(|| Arc::new(Summary::new(&self.metadata, &self.stored, &self.bytes))).clone()
+        self.footer.summary.get_or_init(|| Arc::new(Summary::new(&self.metadata, &self.footer.stored, &self.bytes))).clone()
+    }
+
+    /// The statistics of the column at a position.
+    pub fn column_summary(&self, root: usize) -> Option<ColumnSummary> {
+        self.summary().column(self.footer.stored.get(root)?.field.name())
     }
 
     /// The file for the rows of a table, and the parts of it that are to be read.
     pub fn projected(mut self, table: Table) -> Result<(Arc<Projected>, Vec<Part>)> {
         let names: Vec<String> = self.stored.iter().map(|stored| stored.field.name().clone()).collect();
-        let columns = table.match_columns(&self.path, &names)?;
+        let columns = match self.mapping {
+            Some(_) => table.columns.iter().map(|column| names.iter().position(|name| *name == column.name)).collect(),
+            None => table.match_columns(&self.path, &names)?,
+        };
         let path = self.path.clone();
         let leaves = self.leaves(&columns);
         let parts = catch_panic(&path, || {
@@ -177,14 +194,18 @@ impl File {
         let (schema, mut leaves) = (self.metadata.parquet_schema(), vec![]);
         for (position, root) in columns.iter().enumerate() {
             let all = (0..schema.num_columns()).filter(|leaf| Some(schema.get_column_root_idx(*leaf)) == *root);
-            let is_requested = |leaf: &usize| {
-                let fields = || schema.columns()[*leaf].path().parts().iter().skip(1);
+            let is_needed = |leaf: usize, paths: Option<&[Vec<String>]>| {
+                let fields = || schema.columns()[leaf].path().parts().iter().skip(1);
                 let covers = |path: &Vec<String>| path.iter().zip(fields()).all(|(wanted, own)| wanted.eq_ignore_ascii_case(own));
-                self.filters.requests.get(position).is_none_or(|request| request.paths.iter().any(covers))
+                match &self.mapping {
+                    Some(mapping) => mapping.needs(leaf, paths),
+                    None => paths.is_none_or(|paths| paths.iter().any(covers)),
+                }
             };
+            let paths = self.filters.requests.get(position).map(|request| &request.paths[..]);
             // One of several files may have none of the fields.
-            let has_none = !all.clone().any(|leaf| is_requested(&leaf));
-            leaves.extend(all.filter(|leaf| has_none || is_requested(leaf)));
+            let paths = paths.filter(|_| all.clone().any(|leaf| is_needed(leaf, paths)));
+            leaves.extend(all.filter(|leaf| is_needed(*leaf, paths)));
         }
         leaves.sort_unstable();
         leaves.dedup();
@@ -227,6 +248,12 @@ impl File {
             workers.into_iter().for_each(|worker| drop(worker.join()));
             loaded
         })
+    }
+
+    /// The rows of the row groups before one.
+    fn rows_before(&self, group: usize) -> u64 {
+        let groups = &self.metadata.metadata().row_groups()[..group];
+        groups.iter().map(|group| group.num_rows().unsigned_abs()).fold(0, u64::saturating_add)
     }
 
     fn error(&self, what: &str) -> Error {

@@ -15,15 +15,18 @@ use crate::filter::{Bounds, Filters, fitted};
 
 /// The column of a name, and its statistics, if these are of the values that queries see.
 pub(super) fn converter<'a>(metadata: &'a ArrowReaderMetadata, stored: &[Stored], name: &str) -> Option<StatisticsConverter<'a>> {
-    let column = stored.iter().find(|column| column.field.name().eq_ignore_ascii_case(name))?;
+    let root = stored.iter().position(|column| column.field.name().eq_ignore_ascii_case(name))?;
+    let (column, schema) = (&stored[root], metadata.parquet_schema());
     let is_ordered = match column.field.data_type() {
         _ if column.meaning != Meaning::Plain => false,
         // The clock of another zone goes back once a year.
         ArrowType::Timestamp(_, Some(zone)) => matches!(&**zone, "UTC" | "+00:00" | "Z"),
         ty => !ty.is_nested(),
     };
-    let found = StatisticsConverter::try_new(column.field.name(), metadata.schema(), metadata.parquet_schema()).ok()?;
-    let order = metadata.parquet_schema().column(found.parquet_column_index()?).sort_order();
+    let found = StatisticsConverter::try_new(metadata.schema().field(root).name(), metadata.schema(), schema).ok()?;
+    // The library finds the first column of that name.
+    let leaf = found.parquet_column_index().filter(|leaf| schema.get_column_root_idx(*leaf) == root)?;
+    let order = schema.column(leaf).sort_order();
     (is_ordered && order != SortOrder::UNDEFINED).then(|| found.with_missing_null_counts_as_zero(false))
 }
 

@@ -65,17 +65,29 @@ impl Summary {
 impl ColumnSummary {
     fn of_chunk(chunk: &ColumnChunkMetaData, stored: &Stored) -> ColumnSummary {
         let range = range(chunk, stored.field.data_type()).filter(|_| stored.meaning == Meaning::Plain);
-        let values = values(chunk);
+        let summary = ColumnSummary::of_rows(stored.sql_type(), chunk.num_values().unsigned_abs(), nulls(chunk), range);
+        ColumnSummary { has_few_entries: has_few_entries(chunk), ..summary }
+    }
+
+    /// The summary of a chunk or a file.
+    pub fn of_rows(ty: DataType, rows: u64, nulls: Option<u64>, range: Option<(i64, i64)>) -> ColumnSummary {
+        let values = rows.saturating_sub(nulls.unwrap_or(0));
+        let range = range.filter(|(min, max)| values > 0 && min <= max);
         ColumnSummary {
-            ty: stored.sql_type(),
+            ty,
             values: values as f64,
-            nulls: nulls(chunk),
+            nulls,
             range,
             is_bounded: range.is_some() || values == 0,
             widths: range.map_or(0.0, width) * values as f64,
             sample: None,
-            has_few_entries: has_few_entries(chunk),
+            has_few_entries: false,
         }
+    }
+
+    /// The same with the distinct values that the footer of one of its files shows.
+    pub fn with_sample(self, file: ColumnSummary) -> ColumnSummary {
+        ColumnSummary { sample: file.sample, has_few_entries: file.has_few_entries, ..self }
     }
 
     /// The summary of both, which have one type.

@@ -83,7 +83,11 @@ pub fn use_addresses(addresses: Addresses) {
     use_remote_store(addresses);
 }
 
-pub(crate) fn store() -> io::Result<&'static dyn RemoteStore> {
+/// The store of [`use_remote_store`].
+///
+/// # Errors
+/// If there is none.
+pub fn store() -> io::Result<&'static dyn RemoteStore> {
     STORE.get().map(AsRef::as_ref).ok_or_else(|| io::Error::other("this build does not support remote files"))
 }
 

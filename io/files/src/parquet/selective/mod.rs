@@ -25,6 +25,8 @@ use arrow::error::ArrowError;
 use parquet::arrow::arrow_reader::{ParquetRecordBatchReader, RowSelection};
 use parquet::arrow::{ProjectionMask, parquet_to_arrow_field_levels};
 use parquet::file::metadata::{ColumnChunkMetaData, RowGroupMetaData};
+use roaring::RoaringBitmap;
+use stoa_kernels::mask;
 
 use self::Stop::Declined;
 use self::column::{ColumnReader, Vector};
@@ -77,6 +79,8 @@ impl From<ArrowError> for Stop {
 pub(crate) struct Scanner {
     of: Arc<Projected>,
     group: usize,
+    /// The position of the row group's first row in the file.
+    first_row: u64,
     /// The rows that are left. No range is empty.
     ranges: VecDeque<Range<usize>>,
     input: Input,
@@ -105,6 +109,7 @@ impl Scanner {
         let mut scanner = Scanner {
             of: of.clone(),
             group: part.group,
+            first_row: file.rows_before(part.group),
             ranges: ranges(part),
             input: Input::new(file.bytes.clone()),
             returned: filters.map_or(readers.len(), |filters| filters.returned),
@@ -212,6 +217,8 @@ impl Scanner {
     /// Narrows `rows`, and the vectors that are still needed, to the rows that pass.
     fn filter(&mut self, vectors: &mut [Option<Vector>], rows: &mut Rows<'_>, batches: usize) -> std::result::Result<(), Stop> {
         self.steps.sort_by(|left, right| left.rank().total_cmp(&right.rank()));
+        // Deleted rows go with the first filter that drops any, since columns decode fastest before there is a selection.
+        let mut live = live_rows(&self.of.file.deleted, self.first_row.saturating_add(rows.range.start as u64), rows.len());
         let mut later = &mut self.steps[..];
         while rows.len() > 0
             && let Some(step) = later.split_off_first_mut()
@@ -222,19 +229,11 @@ impl Scanner {
             for position in step.filter.columns() {
                 decode(&mut self.readers[*position], &mut self.input, rows, &mut vectors[*position])?;
             }
-            let Some(passing) = step.run(vectors, rows.len(), batches)? else { continue };
-            let mut positions = vec![];
-            stoa_kernels::mask::to_selection(&passing, &mut positions);
-            for (position, vector) in vectors.iter_mut().enumerate() {
-                if let Some(vector) = vector
-                    && (position < self.returned || later.iter().any(|step| step.filter.columns().contains(&position)))
-                {
-                    vector.retain(&positions).ok_or(Declined)?;
-                }
-            }
-            rows.retain(positions, passing);
+            let Some(mut passing) = step.run(vectors, rows.len(), batches)? else { continue };
+            passing.iter_mut().zip(live.take().unwrap_or_default()).for_each(|(passing, live)| *passing &= live);
+            narrow(vectors, rows, passing, self.returned, later)?;
         }
-        Ok(())
+        live.map_or(Ok(()), |live| narrow(vectors, rows, live, self.returned, &[]))
     }
 
     fn batch(&mut self, columns: Vec<ArrayRef>, rows: usize) -> std::result::Result<RecordBatch, ArrowError> {
@@ -245,6 +244,38 @@ impl Scanner {
         }
         RecordBatch::try_new_with_options(self.schema.clone(), columns, &RecordBatchOptions::new().with_row_count(Some(rows)))
     }
+}
+
+/// A mask of the rows that are not deleted, among `count` from a position in the file on; `None`: all.
+fn live_rows(deleted: &RoaringBitmap, first: u64, count: usize) -> Option<Vec<u64>> {
+    let start = u32::try_from(first).ok().filter(|_| !deleted.is_empty())?;
+    let mut rows = deleted.range(start..).map(|row| (row - start) as usize).take_while(|row| *row < count).peekable();
+    rows.peek()?;
+    let mut live = vec![u64::MAX; mask::words(count)];
+    mask::clear_tail(&mut live, count);
+    rows.for_each(|row| live[row / 64] &= !(1 << (row % 64)));
+    Some(live)
+}
+
+/// Keeps the passing rows, also of the vectors that are returned or that `later` filters need.
+fn narrow(
+    vectors: &mut [Option<Vector>],
+    rows: &mut Rows<'_>,
+    passing: Vec<u64>,
+    returned: usize,
+    later: &[Step],
+) -> std::result::Result<(), Stop> {
+    let mut positions = vec![];
+    mask::to_selection(&passing, &mut positions);
+    for (position, vector) in vectors.iter_mut().enumerate() {
+        if let Some(vector) = vector
+            && (position < returned || later.iter().any(|step| step.filter.columns().contains(&position)))
+        {
+            vector.retain(&positions).ok_or(Declined)?;
+        }
+    }
+    rows.retain(positions, passing);
+    Ok(())
 }
 
 /// A chunk with one value for each row.
