@@ -25,11 +25,12 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("io/backup", &["error", "columnstore"]),
     ("io/ingest", &["json", "schema", "error", "scheduler", "columnstore", "plan", "functions", "files", "exec", "backup"]),
     ("io/kafka", &["ingest"]),
+    ("io/lake", &["error", "plan", "files", "ingest"]),
     ("io/postgres", &["ingest"]),
     ("cluster/catalog", &["schema", "error", "admin", "replication", "columnstore", "plan"]),
     (
         "query/engine",
-        &["error", "admin", "replication", "columnstore", "plan", "files", "sql", "exec", "backup", "ingest", "catalog"],
+        &["error", "admin", "replication", "columnstore", "plan", "files", "sql", "exec", "backup", "ingest", "lake", "catalog"],
     ),
     ("protocols/mysql", &["kernels", "types"]),
     ("protocols/mysql/fuzz", &["mysql"]),
@@ -40,7 +41,10 @@ const LAYERS: &[(&str, &[&str])] = &[
     ("protocols/console", &["json", "error", "columnstore", "mysql", "plan", "files", "sql", "exec", "engine", "rpc", "server"]),
     ("protocols/flight", &["error", "files", "functions", "plan", "sql", "exec", "engine", "rpc", "server"]),
     ("client", &["rpc"]),
-    ("cluster/leaf", &["replication", "kernels", "schema", "columnstore", "plan", "files", "exec", "rpc", "backup", "ingest"]),
+    (
+        "cluster/leaf",
+        &["replication", "kernels", "schema", "columnstore", "plan", "files", "exec", "rpc", "backup", "ingest", "lake"],
+    ),
     ("cluster/consensus", &["replication", "catalog", "columnstore"]),
     (
         "coordinator",
@@ -83,6 +87,7 @@ const ALL: &[&str] = &[
     "exec",
     "ingest",
     "kafka",
+    "lake",
     "postgres",
     "catalog",
     "engine",
