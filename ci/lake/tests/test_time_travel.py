@@ -4,7 +4,7 @@ import os
 
 import pytest
 from assertions import assert_table
-from small_tables import SmallDelta, ids
+from small_tables import SmallDelta
 
 
 @pytest.mark.parametrize("name", ["spark_iceberg_evolution_v1", "spark_iceberg_upgrade", "spark_delta_classic", "python_delta_by_string"])
@@ -21,9 +21,8 @@ def test_folder_without_a_version_hint(written, server):
         assert os.path.basename(history.steps[-1].metadata) in server.error(f"SELECT * FROM {source}")
 
 
-@pytest.mark.parametrize("name", ["python_iceberg_evolution_v1", "spark_iceberg_evolution_v2", "spark_delta_v2_checkpoints_json"])
+@pytest.mark.parametrize("name", ["python_iceberg_evolution_v1", "spark_iceberg_evolution_v2"])
 def test_as_of(written, name, server):
-    """The Delta table has in-commit timestamps."""
     history = written(name)
     steps = [step for step in history.steps if step.milliseconds]
     for previous, step in zip(steps, steps[1:], strict=False):
@@ -37,12 +36,9 @@ def test_as_of_follows_a_rollback(written, server):
     assert_table(server, history, history.scan("as_of = '2200-01-01 00:00:00'"))
 
 
-def test_as_of_uses_the_modification_times_of_delta_commits(server, tmp_path):
-    table = SmallDelta(tmp_path).append([0]).append([1]).append([2])
-    for version in range(3):
-        os.utime(table.commit_file(version), (86_400 * (version + 1),) * 2)
-    for time, expected in [("1970-01-02 00:00:00", [0]), ("1970-01-03 23:59:59", [0, 1]), ("1970-01-04 00:00:00", [0, 1, 2])]:
-        assert ids(server, f"delta_scan('{table.folder}', as_of = '{time}')") == expected
+def test_delta_tables_take_no_time(server, tmp_path):
+    table = SmallDelta(tmp_path).append([0])
+    assert "as_of" in server.error(f"SELECT * FROM delta_scan('{table.folder}', as_of = '2200-01-01 00:00:00')")
 
 
 @pytest.mark.parametrize(("name", "option"), [("python_iceberg_evolution_v1", "snapshot"), ("python_delta_plain", "version")])

@@ -22,14 +22,14 @@ fn backslashes_are_literal_unless_rows_need_escapes() {
 }
 
 #[test]
-fn lake_tables_are_refused_by_name() {
+fn the_files_of_lake_tables_are_not_listed() {
     for (marker, format) in [("_delta_log/0.json", "Delta Lake"), ("metadata/v1.metadata.json", "Iceberg"), (".hoodie/x", "Hudi")]
     {
         let place = Place::new();
         place.csv("COPY (SELECT 1 AS k, 2 AS a) TO 'lake/t/data' (PARTITION_BY (k))");
         place.file(&format!("lake/t/{marker}"), "{}");
-        for name in ["lake", "lake/t", "lake/t/data/k=1", "lake/**/*.parquet"] {
-            fails(&place.run(&format!("SELECT * FROM '{name}'")), format);
+        for source in ["'lake'", "read_parquet('lake/t')", "'lake/t/data/k=1'", "'lake/**/*.parquet'", "'lake/t'"] {
+            fails(&place.run(&format!("SELECT * FROM {source}")), format);
         }
         assert_eq!(place.csv("SELECT a FROM 'lake/t/data/k=1/data_0.parquet'"), "a\n2\n");
     }

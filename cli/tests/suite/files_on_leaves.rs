@@ -141,6 +141,23 @@ fn check_all(cluster: &Leaves, files: &Path, on_leaves: bool) {
 }
 
 #[test]
+fn leaves_share_the_files_of_lake_tables() {
+    let (root, data) = (vec![PathBuf::from(env!("CARGO_MANIFEST_DIR"))], tempfile::tempdir().unwrap());
+    let cluster = start(data.path(), &[root.clone(), root.clone(), root.clone()], &root[0], &settings());
+    run(&cluster, TABLES).unwrap();
+    for table in ["iceberg_v2", "iceberg_v3", "delta"] {
+        for (step, sources) in crate::lake_tables::steps(table).into_iter().skip(1) {
+            let query = |source: &str| {
+                format!("SELECT l.id, count(*), max(day), max(v) FROM {source} l LEFT JOIN t ON t.id = l.id GROUP BY l.id")
+            };
+            let expected = run(&cluster, &query(&format!("'tests/data/lake/{table}/{step}.csv'"))).unwrap();
+            assert_eq!(run(&cluster, &query(&sources[0])).unwrap(), expected, "{table} {step}");
+            assert!(run(&cluster, &format!("EXPLAIN {}", query(&sources[0]))).unwrap().concat().contains(ON_LEAVES));
+        }
+    }
+}
+
+#[test]
 fn leaves_give_the_answers_of_one_process() {
     let (files, data) = (folder(), tempfile::tempdir().unwrap());
     let root = vec![files.path().to_owned()];

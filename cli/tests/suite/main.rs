@@ -69,6 +69,7 @@ mod isolation;
 mod join_paths;
 mod json_paths;
 mod lake_catalogs;
+mod lake_tables;
 mod large_changes;
 #[path = "../leaves/mod.rs"]
 mod leaves;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use stoa_columnstore::Table;
 use stoa_exec::{CancelToken, ExternalTable, Storage};
+use stoa_files::internal::Snapshot;
 use stoa_files::{Cancel, Files, ShareReader};
 use stoa_rpc::{Failure, FailureKind, Result};
 
@@ -23,7 +24,8 @@ impl<'a> WithFiles<'a> {
         let refused = |error: stoa_files::Error| Failure::new(FailureKind::User, error.to_string()).because(error.cause());
         let target = |name: &str| stoa_exec::load_target(&Storage::table(tables, name).ok()?.def, false).ok();
         let reader = ShareReader { folders, tables: &target, cancel: Cancel(cancel.flag().clone()) };
-        let files = if share.is_empty() { vec![] } else { reader.read(share).map_err(refused)? };
+        let open = |identity: &[u8]| open_snapshot(identity, folders, &reader.cancel);
+        let files = if share.is_empty() { vec![] } else { reader.read_with(share, &open).map_err(refused)? };
         Ok(WithFiles { tables, files })
     }
 }
@@ -44,5 +46,10 @@ impl Storage for WithFiles<'_> {
 
 /// Whether this leaf can read the files of a share.
 pub(crate) fn has_files(share: &[u8], folders: &[PathBuf]) -> bool {
-    ShareReader::probe(share, folders).inspect_err(|error| tracing::info!(%error, "this leaf cannot read shared files")).is_ok()
+    let probed = ShareReader::probe_with(share, folders, &|identity| open_snapshot(identity, folders, &Cancel::default()));
+    probed.inspect_err(|error| tracing::info!(%error, "this leaf cannot read shared files")).is_ok()
+}
+
+fn open_snapshot(identity: &[u8], folders: &[PathBuf], cancel: &Cancel) -> stoa_files::Result<Arc<dyn Snapshot>> {
+    stoa_lake::internal::reopen(&stoa_lake::internal::Storage { folders: Some(folders.into()), cancel: cancel.clone() }, identity)
 }

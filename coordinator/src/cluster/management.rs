@@ -148,6 +148,10 @@ impl ClusterStore for Cluster {
         self.shared.admin.catalog().feature_level >= FeatureLevel::V1
     }
 
+    fn reads_snapshots(&self) -> bool {
+        self.shared.admin.catalog().feature_level >= FeatureLevel::V2
+    }
+
     fn leave_out(&self, offline: bool) -> Result<String> {
         self.skip_offline(offline)
     }

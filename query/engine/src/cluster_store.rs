@@ -306,6 +306,12 @@ pub trait ClusterStore {
         false
     }
 
+    /// Whether the leaves can read Iceberg and Delta Lake tables.
+    #[doc(hidden)]
+    fn reads_snapshots(&self) -> bool {
+        false
+    }
+
     /// The names of the session's user and database.
     fn session(&self) -> SessionNames;
 

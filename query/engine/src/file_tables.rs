@@ -7,12 +7,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::Mutex;
 use stoa_error::{Cause, FailureKind};
 use stoa_exec::ExternalTable;
+use stoa_files::internal::LakeFormat;
 use stoa_files::{Cancel, Files, Note, Options, SeenFile, SharedTable, write_share};
 use stoa_plan::Query;
 use stoa_plan::names::LocalName;
-use stoa_sql::{FileOptions, FileTable};
+use stoa_sql::{FileOptions, FileTable, Zone};
 
 use crate::file_access::FileAccess;
+use crate::lake_tables::{self, Lakes};
 use crate::stored_values::sql_type_name;
 use crate::{Error, GivenTable, Result, Store};
 
@@ -47,6 +49,36 @@ pub(crate) struct Opened {
     pub shared: Option<SharedTable>,
 }
 
+impl Opened {
+    fn new(table: &FileTable, lakes: &mut Lakes<'_>, access: &FileAccess, cancel: &Cancel) -> Result<Opened> {
+        let mut snapshot = |format| Ok(Opened::of_snapshot(&table.name, lakes.open(table, format)?, access));
+        if let Some(format) = lake_tables::format_of(table) {
+            return snapshot(format);
+        }
+        let options = Options { cancel: cancel.clone(), ..Options::of_table(&table.options).map_err(Error::Invalid)? };
+        let paths: Vec<PathBuf> = match table.paths.iter().map(|name| access.expand(name, cancel)).collect::<Result<Vec<_>>>() {
+            Err(Error::File(error))
+                if table.options.is_empty()
+                    && table.paths.len() == 1
+                    && let Some(format) = LakeFormat::of_refused(&error) =>
+            {
+                return snapshot(format);
+            }
+            paths => paths?.concat(),
+        };
+        // What is found out of them is of files that were so, or of later ones, which leaves refuse.
+        let seen = access.look(&paths);
+        let files = Arc::new(Files::open(paths, &options)?);
+        let shared = seen.and_then(|seen| SharedTable::new(&table.name, &files, &table.options, seen));
+        Ok(Opened { name: table.name.clone(), files, options: table.options.clone(), shared })
+    }
+
+    fn of_snapshot(name: &str, files: Arc<Files>, access: &FileAccess) -> Opened {
+        let shared = access.look(&[]).and_then(|seen| SharedTable::new(name, &files, &[], seen));
+        Opened { name: name.to_owned(), files, options: vec![], shared }
+    }
+}
+
 /// Options by their names in SQL.
 ///
 /// # Errors
@@ -67,22 +99,20 @@ impl FileTables {
     /// # Errors
     /// If one is not there, is not for the session, or is not understood.
     pub fn open(tables: &[FileTable], access: &FileAccess) -> Result<FileTables> {
-        FileTables::open_cancellable(tables, access, &Cancel::default())
+        FileTables::open_cancellable(tables, access, Zone::UTC, &Cancel::default())
     }
 
-    /// As [`FileTables::open`]. Opening and reading stop on cancellation.
-    pub(crate) fn open_cancellable(tables: &[FileTable], access: &FileAccess, cancel: &Cancel) -> Result<FileTables> {
-        let open = |table: &FileTable| -> Result<Opened> {
-            let options = Options { cancel: cancel.clone(), ..Options::of_table(&table.options).map_err(Error::Invalid)? };
-            let paths: Vec<PathBuf> =
-                table.paths.iter().map(|name| access.expand(name, cancel)).collect::<Result<Vec<_>>>()?.concat();
-            // What is found out of them is of files that were so, or of later ones, which leaves refuse.
-            let seen = access.look(&paths);
-            let files = Arc::new(Files::open(paths, &options)?);
-            let shared = seen.and_then(|seen| SharedTable::new(&table.name, &files, &table.options, seen));
-            Ok(Opened { name: table.name.clone(), files, options: table.options.clone(), shared })
-        };
+    /// As [`FileTables::open`], in the time zone of a session. Opening and reading stop on cancellation.
+    pub(crate) fn open_cancellable(tables: &[FileTable], access: &FileAccess, zone: Zone, cancel: &Cancel) -> Result<FileTables> {
+        let mut lakes = Lakes::new(access, zone, cancel);
+        let open = |table: &FileTable| Opened::new(table, &mut lakes, access, cancel);
         Ok(FileTables { tables: Arc::new(tables.iter().map(open).collect::<Result<_>>()?), ..FileTables::default() })
+    }
+
+    /// Adds a table of [`Files::of_snapshot`].
+    pub(crate) fn with_snapshot(mut self, name: &str, files: Files, access: &FileAccess) -> FileTables {
+        Arc::make_mut(&mut self.tables).push(Opened::of_snapshot(name, Arc::new(files), access));
+        self
     }
 
     /// One table of [`Files::for_load`].
@@ -96,12 +126,14 @@ impl FileTables {
     pub(crate) fn shared_by(mut self, store: &dyn Store, cancel: &Cancel) -> FileTables {
         let net = store.net();
         self.splits_text = net.leaves > 1 && store.deployment().splits_files();
-        for table in Arc::make_mut(&mut self.tables).iter_mut().filter(|table| self.splits_text && table.shared.is_none()) {
+        let may_be_remote = |table: &&mut Opened| self.splits_text && table.shared.is_none() && !table.files.is_snapshot();
+        for table in Arc::make_mut(&mut self.tables).iter_mut().filter(may_be_remote) {
             let seen = SeenFile::look_remote(table.files.paths(), net.leaves, cancel);
             table.shared = seen.and_then(|seen| SharedTable::new(&table.name, &table.files, &table.options, seen));
         }
         let is_large = |table: &SharedTable| net.leaves > 1 && (table.bytes() >= MANY || net.always_shuffle);
-        let large = self.sharing(&is_large);
+        let large =
+            self.sharing(&|table| is_large(table) && (!table.files.is_snapshot() || store.deployment().reads_snapshots()));
         let have_files = |all: Vec<u8>| store.deployment().leaves_have_files(&all);
         let all = || write_share(&large.shared().collect::<Vec<_>>(), 0, 1);
         if large.are_shared() && all().is_ok_and(have_files) { large } else { large.read_here() }
@@ -199,6 +231,13 @@ impl FileTables {
     /// Lets scans rely on the statistics of Parquet files. Given tables rule that out, since they may be readable only once.
     pub(crate) fn allow_claims(&self) {
         self.tables.iter().filter(|_| self.given.is_empty()).for_each(|table| table.files.allow_claims());
+    }
+
+    /// Reads the column statistics of the snapshots that a query combines with other tables.
+    pub(crate) fn gather_statistics(&self, query: &Query) {
+        let scans = if self.tables.is_empty() { vec![] } else { query.scans() };
+        let opened = scans.iter().filter(|_| scans.len() > 1).filter_map(|scan| self.opened(&scan.table));
+        opened.for_each(|table| table.files.gather_statistics());
     }
 
     /// Whether a scan has found those statistics to be wrong.

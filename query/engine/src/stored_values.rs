@@ -1,14 +1,16 @@
 //! The assignment cast of rows that arrive as Arrow arrays. Storage then checks them against the declarations of their columns.
 
 use std::borrow::Cow;
+use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, RecordBatch};
-use arrow::datatypes::{DataType as Arrow, Field};
+use arrow::array::{Array, ArrayRef, AsArray, RecordBatch, StringViewArray};
+use arrow::datatypes::{DataType as Arrow, Field, TimestampMicrosecondType};
 use stoa_columnstore::{ColumnDef, RowNames, TableDef};
 use stoa_error::internal::{Place, Problem};
 pub(crate) use stoa_exec::write::value_text;
 use stoa_files::internal::{is_year, year_values};
 use stoa_plan::DataType;
+use stoa_sql::Zone;
 use stoa_sql::internal::{CastRules, Misfit};
 
 use crate::{Error, Result};
@@ -102,4 +104,17 @@ pub(crate) fn converted(table: &str, column: &ColumnDef, values: &ArrayRef, name
 pub fn sql_type_name(ty: DataType) -> String {
     // A column of NULLs alone is one of texts.
     if ty == DataType::Null { DataType::Utf8.name() } else { ty.name() }
+}
+
+/// A timestamp that a statement has as a string, in microseconds since 1970.
+pub(crate) fn instant(time: &str, zone: Zone) -> Result<i64> {
+    let text: ArrayRef = Arc::new(StringViewArray::from(vec![time]));
+    let (field, casts) = (DataType::Utf8.to_field("time"), CastRules::in_zone(zone));
+    let parsed = stoa_files::internal::assign(&field, &text, DataType::Instant, ("time", "TIMESTAMPTZ"), casts).ok();
+    let micros = parsed.and_then(|parsed| parsed.as_primitive_opt::<TimestampMicrosecondType>()?.iter().next()?);
+    micros.ok_or_else(|| invalid_time(time))
+}
+
+pub(crate) fn invalid_time(time: &str) -> Error {
+    Error::Invalid(format!("'{time}' is not a valid time: expected one such as '2027-01-01 10:00:00'"))
 }

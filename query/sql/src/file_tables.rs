@@ -18,7 +18,7 @@ use crate::{Catalog, CatalogEntry, FileOptions, FileTable, SqlError, Statement};
 const FILE: &str = "file:";
 
 /// The functions that read files, and the format that each stands for.
-const FUNCTIONS: [(&str, Option<&str>); 9] = [
+const FUNCTIONS: [(&str, Option<&str>); 11] = [
     ("read_csv", Some("csv")),
     ("read_csv_auto", Some("csv")),
     ("read_json", Some("json")),
@@ -26,6 +26,8 @@ const FUNCTIONS: [(&str, Option<&str>); 9] = [
     ("read_parquet", Some("parquet")),
     ("parquet_scan", Some("parquet")),
     ("read_arrow", Some("arrow")),
+    ("iceberg_scan", Some("iceberg")),
+    ("delta_scan", Some("delta")),
     ("read_xlsx", None),
     ("read_file", None),
 ];

@@ -4,10 +4,11 @@ use std::sync::Arc;
 
 use stoa_backup::internal::{CatalogError, RestCatalog};
 use stoa_exec::CancelToken;
+use stoa_files::internal::is_below_address;
 use stoa_sql::internal::IcebergCatalog;
 
 use super::RequestError;
-use crate::file_access::{FileAccess, is_below_address};
+use crate::file_access::FileAccess;
 
 /// A catalog whose URLs the node allows.
 pub(crate) struct Client {

@@ -17,7 +17,12 @@ impl Namespace {
         // System tables and the tables of catalogs need no FILE privilege.
         let opened = match tables {
             [] => Ok(self.files.clone()),
-            _ => FileTables::open_cancellable(tables, &self.file_access()?, &Cancel(cancel.flag().clone())),
+            _ => FileTables::open_cancellable(
+                tables,
+                &self.file_access()?,
+                self.cx().variables.zone(),
+                &Cancel(cancel.flag().clone()),
+            ),
         };
         let opened = opened.and_then(|files| self.with_catalog_files(files, cancel));
         Ok(opened.map_err(|error| or_cancelled(error, cancel))?.with_given((*self.files.given).clone()).with_streaming())

@@ -285,6 +285,7 @@ impl Queries {
     ) -> Result<Query> {
         self.names().check_opened(&query)?;
         self.transactions().locks().wait_to_read(&query)?;
+        self.names().files.gather_statistics(&query);
         let view = self.view();
         let options = view.settings.optimizer;
         let optimize = |query| {
