@@ -36,6 +36,19 @@ fn the_files_of_lake_tables_are_not_listed() {
 }
 
 #[test]
+fn json_objects_without_keys_are_rows() {
+    let place = Place::new();
+    place.file("set/1.json", "{}\n{}\n");
+    place.file("set/2.json", "[{\"a\": 1}]");
+    place.file("set/3.json", "[{}, {}, {}]");
+    assert_eq!(place.csv("SELECT count(*) AS n, count(a) AS a FROM 'set'"), "n,a\n6,1\n");
+    assert_eq!(place.csv("SELECT count(*) AS n FROM 'set'"), "n\n6\n");
+    place.csv("CREATE TABLE t (a INT DEFAULT 5); COPY t FROM 'set/1.json'; COPY t FROM 'set/3.json'");
+    assert_eq!(place.csv("SELECT sum(a) AS a FROM t"), "a\n25\n");
+    fails(&place.run("SELECT * FROM 'set/1.json'"), "have no keys");
+}
+
+#[test]
 fn amounts_with_currency_symbols_load_into_numeric_columns() {
     let place = Place::new();
     place.file("us.csv", "id,price\n1,$12.50\n2,\"$1,207.00\"\n3,-$1.00\n4,($2.00)\n");

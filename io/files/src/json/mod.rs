@@ -27,6 +27,8 @@ pub(crate) struct File {
     path: PathBuf,
     text: Text,
     keys: Keys,
+    /// Objects without keys are rows too.
+    has_objects: bool,
     /// Those of the columns, one for each key.
     names: Vec<String>,
     types: Types,
@@ -40,9 +42,13 @@ impl File {
     /// Finds keys and types by the first objects. `table`: the one that the rows are for.
     pub fn open(path: &Path, text: Text, table: Option<&Table>) -> Result<File> {
         let (mut keys, mut objects) = (Keys::default(), Objects::new(&text.head, text.whole));
+        let mut has_objects = false;
         loop {
             match objects.keys() {
-                Ok(Some(found)) => keys.add(&found),
+                Ok(Some(found)) => {
+                    keys.add(&found);
+                    has_objects = true;
+                }
                 Ok(None) => break,
                 // The load names it, or leaves it out.
                 Err(flaw) if keys.names.is_empty() => {
@@ -75,7 +81,8 @@ impl File {
         let mut objects = Objects::new(&text.head, text.whole);
         while objects.find_nested(&mut keys).is_ok_and(|found| found) {}
         let names = unique(&keys.names);
-        let mut file = File { path: path.to_owned(), text, keys, names, types: Types::default(), shapes: vec![], columns };
+        let mut file =
+            File { path: path.to_owned(), text, keys, has_objects, names, types: Types::default(), shapes: vec![], columns };
         file.find_types()?;
         Ok(file)
     }
@@ -133,7 +140,8 @@ impl File {
     /// Names and types of the columns.
     pub fn columns(&self) -> Result<Vec<(String, DataType)>> {
         if self.keys.names.is_empty() {
-            return Err(Error::content(&self.path, "cannot infer a schema: the file has no JSON objects"));
+            let why = if self.has_objects { "its JSON objects have no keys" } else { "the file has no JSON objects" };
+            return Err(Error::content(&self.path, format!("cannot infer a schema: {why}")));
         }
         Ok(self.names.iter().cloned().zip(self.types.columns.iter().copied()).collect())
     }
@@ -164,7 +172,11 @@ impl File {
         sink: &mut S,
     ) -> std::result::Result<(), S::Error> {
         if self.keys.names.is_empty() {
-            return Ok(());
+            if !self.has_objects {
+                return Ok(());
+            }
+            // A record needs a field. No column is matched with this one, so all get their defaults.
+            self.keys.add_column("");
         }
         // Nothing is lost with other keys where only some columns are wanted.
         self.keys.strict &= table.columns.len() >= self.names.len();
