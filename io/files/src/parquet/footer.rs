@@ -76,7 +76,7 @@ impl Footer {
         if logical_types::has_interval(declared.root_schema()) {
             metadata = decode(&encoded, Some(Arc::new(logical_types::intervals_as_bytes(&declared)?)))?;
         }
-        let fields = logical_types::without_fixed_size_dictionaries(&metadata);
+        let fields = logical_types::decodable_fields(&metadata);
         let fields = fields.iter().zip(metadata.parquet_schema().root_schema().get_fields());
         let fields: Vec<Field> = fields.map(|(field, stored)| decoded(field, stored)).collect();
         let schema = Schema::new_with_metadata(fields, metadata.schema().metadata().clone());

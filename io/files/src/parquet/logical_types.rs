@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use arrow::datatypes::{DataType as Arrow, Field, FieldRef, Schema};
+use arrow::datatypes::{DataType as Arrow, Field, FieldRef, Schema, TimeUnit};
 use parquet::arrow::ArrowSchemaConverter;
 use parquet::arrow::arrow_reader::ArrowReaderMetadata;
 use parquet::basic::{ConvertedType, LogicalType, Type as Physical};
@@ -28,8 +28,8 @@ pub(super) fn intervals_as_bytes(schema: &SchemaDescriptor) -> Result<SchemaDesc
 }
 
 /// The fields of a file, with plain values where the writer had a dictionary of anything but strings. The library cannot restore all of
-/// those dictionaries.
-pub(super) fn without_fixed_size_dictionaries(metadata: &ArrowReaderMetadata) -> Vec<FieldRef> {
+/// those dictionaries. Times of 96 bits become microseconds, since nanoseconds reach from 1677 to 2262 only.
+pub(super) fn decodable_fields(metadata: &ArrowReaderMetadata) -> Vec<FieldRef> {
     let about = metadata.metadata();
     // The library's own writer stores a length before each value of such a binary dictionary, and only its dictionary reader expects one.
     let has_lengths = |leaf: usize| {
@@ -45,6 +45,9 @@ pub(super) fn without_fixed_size_dictionaries(metadata: &ArrowReaderMetadata) ->
                 && !(matches!(**values, Arrow::FixedSizeBinary(_)) && has_lengths(leaf)) =>
         {
             field.clone().with_data_type(Arrow::clone(values))
+        }
+        (Some((_, column)), Arrow::Timestamp(TimeUnit::Nanosecond, zone)) if column.physical_type() == Physical::INT96 => {
+            field.clone().with_data_type(Arrow::Timestamp(TimeUnit::Microsecond, zone.clone()))
         }
         _ => field.clone(),
     };

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, ListArray, MapArray, RecordBatch, StructArray, UInt32Array, new_null_array};
 use arrow::compute::{cast, take};
-use arrow::datatypes::{DataType as Arrow, Field, Fields};
+use arrow::datatypes::{DataType as Arrow, Field, Fields, TimeUnit, TimestampMicrosecondType};
 use arrow::error::ArrowError;
 use parquet::arrow::{PARQUET_FIELD_ID_META_KEY, parquet_to_arrow_schema};
 
@@ -132,7 +132,7 @@ impl Shape {
                         shape.apply(values, field.data_type())
                     }
                     Child::Missing(Some(value)) => {
-                        take(&fitted(value, field.data_type())?, &UInt32Array::from(vec![0; array.len()]), None)
+                        take(&scalars(value, field.data_type())?, &UInt32Array::from(vec![0; array.len()]), None)
                     }
                     _ => Ok(new_null_array(field.data_type(), array.len())),
                 };
@@ -154,10 +154,17 @@ impl Shape {
                 let entries = StructArray::try_new(fields.clone(), vec![keys, values], None)?;
                 Arc::new(MapArray::try_new(entry.clone(), own.offsets().clone(), entries, nulls, false)?)
             }
-            (Shape::Scalar, _) if !ty.is_nested() && !array.data_type().is_nested() => fitted(array, ty)?,
+            (Shape::Scalar, _) if !ty.is_nested() && !array.data_type().is_nested() => scalars(array, ty)?,
             _ => return Err(ArrowError::CastError(format!("the table has {ty} where the file has {}", array.data_type()))),
         })
     }
+}
+
+/// Scalars in the type of the schema. Timestamps are in UTC whether or not the file says so, as those of 96 bits do not.
+fn scalars(array: &ArrayRef, ty: &Arrow) -> std::result::Result<ArrayRef, ArrowError> {
+    let Arrow::Timestamp(TimeUnit::Microsecond, Some(zone)) = ty else { return fitted(array, ty) };
+    let times = fitted(array, &Arrow::Timestamp(TimeUnit::Microsecond, None))?;
+    Ok(Arc::new(times.as_primitive::<TimestampMicrosecondType>().clone().with_timezone(zone.clone())))
 }
 
 impl Mapping {

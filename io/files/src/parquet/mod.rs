@@ -23,7 +23,7 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
 use arrow::array::RecordBatch;
-use arrow::datatypes::{DECIMAL64_MAX_PRECISION, DataType as ArrowType, Field, TimeUnit};
+use arrow::datatypes::{DECIMAL64_MAX_PRECISION, DataType as ArrowType, Field};
 use parking_lot::Mutex;
 use parquet::arrow::arrow_reader::{ArrowReaderMetadata, RowSelection};
 use parquet::basic::{ConvertedType, LogicalType, Type as Physical};
@@ -89,19 +89,13 @@ fn meaning(field: &Field, stored: &Type) -> Meaning {
     }
 }
 
-/// How a column is best decoded: times of 96 bits to the microsecond, since nanoseconds reach from 1677 to 2262 only; texts and short decimals
-/// as the engine has them, and the names of an ENUM as texts.
+/// How a column is best decoded: texts and short decimals as the engine has them, and the names of an ENUM as texts.
 fn decoded(field: &Field, stored: &Type) -> Field {
     let enumerated = || {
         let info = stored.get_basic_info();
         matches!(info.logical_type_ref(), Some(LogicalType::Enum)) || info.converted_type() == ConvertedType::ENUM
     };
     let ty = match field.data_type() {
-        ArrowType::Timestamp(TimeUnit::Nanosecond, zone)
-            if stored.is_primitive() && stored.get_physical_type() == Physical::INT96 =>
-        {
-            ArrowType::Timestamp(TimeUnit::Microsecond, zone.clone())
-        }
         ArrowType::Decimal128(precision, scale)
             if *precision <= DECIMAL64_MAX_PRECISION
                 && stored.is_primitive()
