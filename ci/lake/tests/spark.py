@@ -28,6 +28,8 @@ SETTINGS = {
     "spark.sql.extensions": "org.apache.iceberg.spark.extensions.IcebergSparkSessionExtensions,io.delta.sql.DeltaSparkSessionExtension",
     "spark.sql.catalog.spark_catalog": "org.apache.spark.sql.delta.catalog.DeltaCatalog",
     "spark.sql.session.timeZone": "UTC",
+    # With this cache, rows that equality deletes have removed come back once their key column is promoted.
+    "spark.sql.iceberg.executor-cache.enabled": "false",
     "spark.hadoop.fs.s3a.impl": "org.apache.hadoop.fs.viewfs.ViewFileSystemOverloadScheme",
     # The rest saves time on tiny tables.
     "spark.sql.shuffle.partitions": "1",

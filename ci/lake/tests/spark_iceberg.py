@@ -64,8 +64,10 @@ def partitions(version, spark, history, seed):
         for clause in [*(f"DROP PARTITION FIELD {field}" for field in previous), *(f"ADD PARTITION FIELD {field}" for field in fields)]:
             table.execute(f"ALTER TABLE $t {clause}")
         previous = fields
-        table.insert()
-        table.insert()
+        # Spark reads a NULL struct as a struct of NULLs if one of its fields is an identity partition.
+        columns = "* EXCEPT (st), named_struct('a', st.a)" if "st.a" in fields else "*"
+        table.insert(columns=columns)
+        table.insert(columns=columns)
         if number % 4 == 3:
             table.delete()
 

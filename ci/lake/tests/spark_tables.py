@@ -46,9 +46,9 @@ class Table:
             rows = rows.set_column(rows.column_names.index(UUID), UUID, values)
         return rows
 
-    def insert(self, rows=12):
+    def insert(self, rows=12, columns="*"):
         with staged(self.batches.next(arrow_schema(self.spark.table(self.name)), rows)) as source:
-            self.execute(f"INSERT INTO $t SELECT * FROM {source}")
+            self.execute(f"INSERT INTO $t SELECT {columns} FROM {source}")
         self.record("INSERT")
 
     def some_rows(self):

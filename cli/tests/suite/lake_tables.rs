@@ -79,10 +79,13 @@ fn filters_keep_the_rows_that_they_keep_in_a_table() {
 
 #[test]
 fn a_time_without_an_offset_is_in_the_zone_of_the_session() {
-    let (place, query) =
-        (place(), |time: &str| format!("SELECT count(*) AS n FROM iceberg_scan('{LAKE}/iceberg_v2/table', as_of = '{time}')"));
-    assert!(place.csv(&format!("SET TIME ZONE 'Asia/Tokyo'; {}", query("2027-01-04 22:48:26"))).ends_with("n\n4\n"));
-    fails(&place.run(&query("2001-01-01")), "no snapshot as of 2001-01-01");
+    let place = place();
+    let query = |time: &str| format!("SELECT count(*) AS n FROM iceberg_scan('{LAKE}/iceberg_v2/table', as_of = '{time}')");
+    let in_utc = steps("iceberg_v2")[1].1[2].split('\'').nth(3).unwrap().to_owned();
+    let local = in_utc.strip_suffix("+00").unwrap();
+    assert!(place.csv(&format!("SET TIME ZONE 'UTC'; {}", query(local))).ends_with("n\n4\n"));
+    fails(&place.run(&format!("SET TIME ZONE 'Asia/Tokyo'; {}", query(local))), "no snapshot as of");
+    fails(&place.run(&query("2001-01-01").replace("= '", "= DATE '")), "no snapshot as of 2001-01-01");
     fails(&place.run(&query("noon")), "'noon' is not a valid time");
 }
 
@@ -107,6 +110,7 @@ fn incomplete_and_unknown_metadata_is_named() {
     fs::remove_file(log.join(format!("{:020}.json", 4))).unwrap();
     fails(&place.run(&delta), "commit 4");
     fails(&place.run(&format!("SELECT * FROM delta_scan('{LAKE}/delta/table', snapshot = 1)")), "it takes version");
+    fails(&place.run(&format!("SELECT * FROM delta_scan('{LAKE}/delta/table', version = -1)")), "invalid version '-1'");
 
     for manifest in files(&metadata, "avro").into_iter().filter(|file| file.to_string_lossy().ends_with("-m0.avro")) {
         let bytes = fs::read(&manifest).unwrap();

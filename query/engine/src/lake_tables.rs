@@ -109,5 +109,5 @@ fn storage(access: &FileAccess, cancel: &Cancel) -> Result<Storage> {
 }
 
 fn number<T: std::str::FromStr>(option: &str, text: &str) -> Result<T> {
-    text.parse().map_err(|_| Error::Invalid(format!("invalid {option} '{text}': expected an integer")))
+    text.parse().map_err(|_| Error::Invalid(format!("invalid {option} '{text}': expected the number of an existing one")))
 }

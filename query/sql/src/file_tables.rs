@@ -308,14 +308,9 @@ pub(crate) fn table(tokens: &[TokenWithSpan]) -> Result<Option<(FileTable, usize
             Token::Word(option)
                 if matches!(tokens.get(at + 1).map(|t| &t.token), Some(Token::Eq | Token::RArrow | Token::Assignment)) =>
             {
-                let value = tokens.get(at + 2).ok_or_else(wrong)?;
-                let value = match &value.token {
-                    Token::Number(number, _) => number.clone(),
-                    Token::Word(word) => word.value.clone(),
-                    other => text(other).ok_or_else(wrong)?.to_owned(),
-                };
+                let (value, length) = option_value(&tokens[at + 2..]).ok_or_else(wrong)?;
                 options.push((option.value.to_lowercase(), value));
-                at += 3;
+                at += 2 + length;
             }
             other => {
                 paths.push(text(other).ok_or_else(wrong)?.to_owned());
@@ -327,6 +322,19 @@ pub(crate) fn table(tokens: &[TokenWithSpan]) -> Result<Option<(FileTable, usize
         return Err(SqlError::at(format!("{name} requires a file name"), first.span.start));
     }
     Ok(Some((named(paths, options), at + 1)))
+}
+
+/// The value that tokens begin with, and how many they are.
+fn option_value(tokens: &[TokenWithSpan]) -> Option<(String, usize)> {
+    let (first, second) = (&tokens.first()?.token, tokens.get(1).map(|token| &token.token));
+    let is_time = [Keyword::DATE, Keyword::TIMESTAMP, Keyword::TIMESTAMPTZ].into_iter().any(|ty| is(first, ty));
+    Some(match (first, second) {
+        (_, Some(second)) if is_time && let Some(time) = text(second) => (time.to_owned(), 2),
+        (Token::Minus, Some(Token::Number(number, _))) => (format!("-{number}"), 2),
+        (Token::Number(number, _), _) => (number.clone(), 1),
+        (Token::Word(word), _) => (word.value.clone(), 1),
+        (other, _) => (text(other)?.to_owned(), 1),
+    })
 }
 
 fn text(token: &Token) -> Option<&str> {
