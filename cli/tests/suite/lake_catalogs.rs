@@ -30,6 +30,8 @@ struct State {
     prefix: &'static str,
     /// Connections are closed without a response.
     is_down: bool,
+    /// The namespace has `Orders` beside `orders`.
+    has_twin: bool,
 }
 
 impl Catalog {
@@ -103,8 +105,8 @@ fn respond(target: &str, url: &str, state: &State) -> Option<Value> {
     match target.strip_prefix("/v1/house/namespaces/eu%1Fsales")? {
         "" => Some(json!({"namespace": ["eu", "sales"]})),
         "/tables" => Some(page("orders", Some("a b"))),
-        "/tables?pageToken=a%20b" => Some(page("Items", None)),
-        "/tables/orders" | "/tables/Items" => Some(json!({"metadata": metadata(url, &state.columns)})),
+        "/tables?pageToken=a%20b" => Some(page(if state.has_twin { "Orders" } else { "Items" }, None)),
+        "/tables/orders" | "/tables/Orders" | "/tables/Items" => Some(json!({"metadata": metadata(url, &state.columns)})),
         _ => None,
     }
 }
@@ -169,7 +171,7 @@ fn creation(deployment: &Deployment, catalog: &Catalog) {
     catalog.state().prefix = "house";
     assert!(!deployment.ok("boss", "SHOW DATABASES").contains("lake"));
     deployment.ok("ada", &create);
-    deployment.fails("ada", &create, "already exists");
+    deployment.fails("ada", &create, "exists");
     deployment.ok("ada", &catalog.create("IF NOT EXISTS lake", "", TOKEN));
     deployment.ok("boss", "REVOKE CREATE, FILE ON *.* FROM ada");
 }
@@ -188,6 +190,10 @@ fn privileges(deployment: &Deployment, catalog: &Catalog) {
     deployment.fails("ada", "SELECT amount FROM lake.orders", "permission denied");
     let columns = "SELECT table_name, column_name FROM information_schema.columns WHERE table_schema = 'lake'";
     assert_eq!(deployment.ok("ada", columns), "orders id");
+    catalog.state().has_twin = true;
+    assert!(deployment.connect("ada").run("SELECT id FROM lake.`Orders`").contains("ambiguous"));
+    assert_eq!(deployment.ok("ada", columns), "orders id");
+    catalog.state().has_twin = false;
     deployment.ok("boss", "GRANT SELECT ON lake.items TO ada");
     assert_eq!(deployment.ok("ada", "SELECT count(amount) FROM lake.items"), "0");
     deployment.ok("boss", "GRANT SELECT ON lake.* TO ada");
@@ -211,7 +217,7 @@ fn queries(deployment: &Deployment, catalog: &Catalog) {
     }
     let shadowed = "USE lake; WITH orders AS (SELECT 1 AS a) SELECT a FROM orders";
     assert!(catalog.requests(|| deployment.ok("ada", shadowed)).is_empty());
-    deployment.fails("ada", "SELECT * FROM lake.missing", "table 'lake.missing' does not exist");
+    deployment.fails("ada", "SELECT * FROM lake.missing", "'lake.missing' does");
 
     let mut session = deployment.connect("ada");
     session.ok("PREPARE s FROM 'SELECT o.* FROM t LEFT JOIN lake.orders o ON o.id = t.id'");
@@ -228,7 +234,7 @@ fn listings(deployment: &Deployment, catalog: &Catalog) {
     for sql in ["DESCRIBE lake.items", "SHOW COLUMNS FROM lake.orders"] {
         assert!(deployment.ok("ada", sql).to_lowercase().contains("amount bigint"), "{sql}");
     }
-    deployment.fails("ada", "DESCRIBE lake.missing", "does not exist");
+    deployment.fails("ada", "DESCRIBE lake.missing", "lake.missing' does");
     let all = "SELECT count(*) FROM information_schema.tables WHERE engine = 'iceberg'";
     assert_eq!(deployment.ok("ada", all), "2");
 

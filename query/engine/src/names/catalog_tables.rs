@@ -100,7 +100,11 @@ impl Namespace {
 
     /// The names of the tables of a catalog's database, including those that the user may not see.
     pub(crate) fn list_catalog(&self, database: &str) -> Result<Vec<String>> {
-        self.reported(database, self.request(database, Client::list_tables))
+        let mut names = self.reported(database, self.request(database, Client::list_tables))?;
+        let mut spellings = BTreeMap::<String, usize>::new();
+        names.iter().for_each(|name| *spellings.entry(name.to_lowercase()).or_default() += 1);
+        names.retain(|name| is_folded(name) || spellings[&name.to_lowercase()] == 1);
+        Ok(names)
     }
 
     /// The table of a name in a catalog's database, the same throughout the statement. The caller has checked the privilege.
@@ -115,12 +119,16 @@ impl Namespace {
                 found
             })
         };
-        let find = || match self.load(database, name)? {
-            None => match self.request(database, |client| spelling(client, name))? {
+        let find = || {
+            if is_folded(name)
+                && let Some(table) = self.load(database, name)?
+            {
+                return Ok(Some(table));
+            }
+            match self.request(database, |client| spelling(client, name))? {
                 Some(spelled) => remembered(&spelled, &|| self.load(database, &spelled)),
                 None => Ok(None),
-            },
-            table => Ok(table),
+            }
         };
         self.reported(database, remembered(name, &find))
     }
@@ -142,7 +150,7 @@ impl Namespace {
         if self.store().catalog_entry(database).is_none() || self.temporary.view(self.store().database_name(), name).is_some() {
             return Ok(None);
         }
-        self.catalog_table(database, table)?.map(Some).ok_or_else(|| super::no_table(name))
+        self.catalog_table(database, table)?.map(Some).ok_or_else(|| stoa_columnstore::Error::NoSuchTable(name.to_owned()).into())
     }
 
     /// Fails if a query scans tables whose files are not open. [`Namespace::lacks_catalog_files`] then holds.
@@ -208,12 +216,16 @@ impl Namespace {
     }
 }
 
-/// The catalog's other spelling of a name. Stoa's table names are case-insensitive, and those of most catalogs are not.
+fn is_folded(name: &str) -> bool {
+    name == name.to_lowercase()
+}
+
+/// The catalog's spelling of a name. Stoa's table names and grants are case-insensitive, so a name may stand for only one table.
 fn spelling(client: &Client, name: &str) -> std::result::Result<Option<String>, RequestError> {
     let mut names = client.list_tables()?;
-    names.retain(|own| own != name && same_name(own, name));
+    names.retain(|own| same_name(own, name));
     if names.len() > 1 {
-        return Err(RequestError::invalid(format!("table name '{name}' is ambiguous: quote one of {}", names.join(", "))));
+        return Err(RequestError::invalid(format!("table name '{name}' is ambiguous: several names differ only in case")));
     }
     Ok(names.pop())
 }
