@@ -107,7 +107,7 @@ install_mirror() {
 install_lake() {
     have_seaweedfs && have javac default-jdk-headless && have mvn maven &&
         pip_install "$tools/lake" pytest==9.2.0 PyMySQL==1.2.4 cryptography boto3==1.45.11 pyarrow==27.0.0 'pyiceberg[sql-sqlite]==0.12.0' \
-            pyiceberg-core==0.10.1 deltalake==1.8.0 pyspark==4.1.4 &&
+            pyiceberg-core==0.10.1 deltalake==1.8.0 fastavro==1.16.0 pyspark==4.1.4 &&
         PYTHONPATH=ci/pipelines/tests "$tools/lake/bin/python" -B ci/lake/tests/spark.py
 }
 

@@ -1,8 +1,10 @@
 """Delta logs with missing, stale or unusual parts."""
 
+import datetime as dt
 import json
 
 import pyarrow as pa
+import pyarrow.parquet as pq
 import pytest
 from assertions import assert_filter, assert_rows, assert_table
 from deltalake import DeltaTable, write_deltalake
@@ -122,3 +124,24 @@ def test_special_partition_values(server, tmp_path):
     expected = own_rows(DeltaTable(tmp_path))
     assert_rows(server, f"SELECT * FROM delta_scan('{tmp_path}')", expected)
     assert_filter(server, f"delta_scan('{tmp_path}')", "s IS NULL", [0, 1])
+
+
+def test_paths_are_compared_without_their_scheme(server, tmp_path):
+    table = SmallDelta(tmp_path).append([0]).append([1])
+    (add,) = table.actions(1, "add")
+    path = f"{table.folder}/{add['path']}"
+    table.commit({"remove": {"path": add["path"]}}, {"add": add | {"path": path}})
+    assert ids(server, table.scan) == [0, 1]
+    table.commit({"remove": {"path": f"file:{path}"}})
+    assert ids(server, table.scan) == [0]
+
+
+def test_nested_timestamps_of_96_bits(server, tmp_path):
+    """Spark writes them by default."""
+    times = pa.array([dt.datetime(9999, 12, 31, 23, 59, 59), dt.datetime(1600, 1, 1, 0, 0, 0, 1), None], pa.timestamp("us", "UTC"))
+    rows = pa.table({"id": [0, 1, 2], "st": pa.StructArray.from_arrays([times], ["t"]), "items": pa.ListArray.from_arrays([0, 2, 2, 3], times)})
+    write_deltalake(tmp_path / "table", rows)
+    (path,) = (tmp_path / "table").glob("*.parquet")
+    pq.write_table(rows, path, use_deprecated_int96_timestamps=True, store_schema=False)
+    for source in (f"delta_scan('{tmp_path}/table')", f"'{path}'"):
+        assert_rows(server, f"SELECT * FROM {source}", rows)

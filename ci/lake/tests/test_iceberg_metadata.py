@@ -1,13 +1,15 @@
 """Iceberg metadata that the histories lack."""
 
 import json
+import os
 
+import fastavro
 import pyarrow as pa
 import pyarrow.parquet as pq
 from assertions import assert_filter
 from pyiceberg.io.pyarrow import parquet_files_to_data_files
 from python_iceberg import local_catalog
-from small_tables import SmallIceberg, ids
+from small_tables import SmallIceberg, ids, local
 
 
 def test_unknown_transform_prunes_nothing(server, tmp_path):
@@ -38,3 +40,22 @@ def test_timestamp_bounds_in_milliseconds(server, tmp_path):
         with transaction.update_snapshot().fast_append() as append:
             append.append_data_file(file)
     assert_filter(server, f"iceberg_scan('{table.metadata_location}')", "x > TIMESTAMP '1970-01-01 00:00:00.6611'", [1])
+
+
+def test_manifest_list_cut_between_blocks(server, tmp_path):
+    table = SmallIceberg(tmp_path).append([0]).append([1])
+    path = local(table.table.current_snapshot().manifest_list)
+    with path.open("rb") as file:
+        reader = fastavro.reader(file)
+        first = next(reader)
+    with path.open("wb") as file:
+        fastavro.writer(file, reader.writer_schema, [first])
+    assert path.name in server.error(f"SELECT id FROM {table.scan}")
+
+
+def test_pipe_as_a_data_file(server, tmp_path):
+    table = SmallIceberg(tmp_path).append([0])
+    (path,) = table.folder.rglob("*.parquet")
+    path.unlink()
+    os.mkfifo(path)
+    assert "not a regular file" in server.error(f"SELECT id FROM {table.scan}")

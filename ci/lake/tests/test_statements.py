@@ -34,7 +34,7 @@ def test_join_on_a_partition_column(client, tmp_path, kind):
 def test_statements_see_new_commits(client, tmp_path, kind):
     table, view = kind(tmp_path).append([0]), f"view_{kind.function}"
     client.query(f"CREATE VIEW {view} AS SELECT * FROM {table.scan}")
-    client.query(f"PREPARE total AS SELECT sum(id) FROM {table.scan} WHERE id >= $1")
+    client.query(f"PREPARE total AS SELECT sum(id) FROM {table.scan} WHERE id >= ?")
     for last in range(1, 5):
         table.append([last])
         assert ids(client, table.scan) == ids(client, view) == list(range(last + 1))

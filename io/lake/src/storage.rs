@@ -68,7 +68,7 @@ pub(crate) fn normalized(location: &str) -> String {
 
 impl Storage {
     /// The path of a location, in which `%` has no special meaning.
-    pub(crate) fn locate(&self, location: &str) -> Result<PathBuf> {
+    fn locate(&self, location: &str) -> Result<PathBuf> {
         let mut name = normalized(location);
         if name.starts_with("s3://") {
             name = name.replace('%', "%25").replace('#', "%23").replace('?', "%3F");
@@ -78,8 +78,15 @@ impl Storage {
         path.ok_or_else(|| invalid(location, "the file is outside the allowed directories of this server (--files)"))
     }
 
-    pub(crate) fn open(&self, location: &str) -> Result<Opened> {
+    /// The same for a file that will be opened. Opening a pipe would wait for its writer.
+    pub(crate) fn locate_file(&self, location: &str) -> Result<PathBuf> {
         let path = self.locate(location)?;
+        let is_special = !is_address(&path) && path.metadata().is_ok_and(|about| !about.is_file());
+        if is_special { Err(invalid(location, "this is not a regular file")) } else { Ok(path) }
+    }
+
+    pub(crate) fn open(&self, location: &str) -> Result<Opened> {
+        let path = self.locate_file(location)?;
         let failed = |source| Error::File { path: location.to_owned(), source };
         self.cancel.check().map_err(failed)?;
         let (file, version): (Arc<dyn RemoteFile>, _) = if is_address(&path) {
@@ -188,10 +195,6 @@ struct Local {
 impl Local {
     /// A file with its version.
     fn open(path: &Path) -> io::Result<(Local, String)> {
-        // Opening a pipe would wait for its writer.
-        if !path.metadata()?.is_file() {
-            return Err(io::Error::other("this is not a regular file"));
-        }
         let file = File::open(path)?;
         let about = file.metadata()?;
         let version = format!("{} {} {} {}", about.len(), about.ino(), about.ctime(), about.ctime_nsec());

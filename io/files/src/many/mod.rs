@@ -3,6 +3,7 @@
 pub(crate) mod lake;
 mod listing;
 mod load;
+mod look_ahead;
 mod narrowing;
 mod paths;
 mod reading;

@@ -123,7 +123,10 @@ impl SharedTable {
     #[must_use]
     pub fn bytes(&self) -> u64 {
         match &self.files.snapshot {
-            Some(table) => table.snapshot.rows().saturating_mul((VALUE_BYTES * self.files.columns.len()) as u64),
+            Some(table) => {
+                let values = table.snapshot.rows().saturating_mul(self.files.columns.len() as u64);
+                table.snapshot.file_bytes().unwrap_or(values.saturating_mul(VALUE_BYTES as u64))
+            }
             None => self.seen.iter().map(|file| file.bytes).sum(),
         }
     }

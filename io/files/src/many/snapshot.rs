@@ -6,8 +6,9 @@ use std::sync::{Arc, OnceLock};
 use arrow::array::{ArrayRef, RecordBatch, new_null_array};
 use arrow::buffer::BooleanBuffer;
 
+use super::look_ahead::LookAhead;
 use super::{Files, Part};
-use crate::parquet::{self, ColumnSummary};
+use crate::parquet::ColumnSummary;
 use crate::row_filter::RowFilters;
 use crate::snapshot::{DataFile, Manifest, Snapshot, TableSchema};
 use crate::{BadRow, Cancel, Column, Error, Filters, Format, Options, Place, Result, RowFilter, Sink, Source, Table};
@@ -28,6 +29,7 @@ pub(super) struct Unselected {
 pub(super) struct Selected {
     schema: Arc<TableSchema>,
     files: Vec<(Arc<dyn DataFile>, Option<Part>)>,
+    look_ahead: LookAhead,
 }
 
 /// The files of a manifest that may have rows that pass the filters.
@@ -87,7 +89,7 @@ impl Files {
             }
             Ok(())
         })?;
-        Ok(Some(Files::of_selected(paths, Selected { schema: schema.clone(), files }, &self.options.cancel)))
+        Ok(Some(Files::of_selected(paths, Selected::new(schema, files), &self.options.cancel)))
     }
 
     fn of_selected(paths: Vec<PathBuf>, selected: Selected, cancel: &Cancel) -> Files {
@@ -98,10 +100,14 @@ impl Files {
 }
 
 impl Selected {
+    fn new(schema: &Arc<TableSchema>, files: Vec<(Arc<dyn DataFile>, Option<Part>)>) -> Selected {
+        Selected { schema: schema.clone(), files, look_ahead: LookAhead::default() }
+    }
+
     /// Opens a file for a scan. The table has the key columns of equality deletes after those of the scan.
     pub fn open(&self, files: &Files, file: usize, columns: &[u32], filters: &Filters) -> Result<(Source, Table)> {
         let (path, (entry, part)) = (&files.paths[file], &self.files[file]);
-        let mut parquet = parquet::File::open(path, &files.options.cancel)?;
+        let mut parquet = self.look_ahead.open(&files.paths, file, &files.options.cancel)?;
         let found = parquet.map_to(&self.schema)?;
         let (mut ordinals, mut filters) = (columns.iter().map(|at| *at as usize).collect::<Vec<_>>(), filters.clone());
         let (deleted, keys) = (entry.deleted_rows()?, entry.deleted_keys()?);
@@ -150,11 +156,15 @@ impl RowFilter for Moved {
 }
 
 /// A file without partition values and deletes.
-struct Whole;
+struct Whole {
+    /// Its path and schema, unless it may lack fields.
+    complete: Option<(PathBuf, Arc<TableSchema>)>,
+}
 
 impl DataFile for Whole {
-    fn constant(&self, _: usize) -> Result<Option<ArrayRef>> {
-        Ok(None)
+    fn constant(&self, field: usize) -> Result<Option<ArrayRef>> {
+        let Some((path, schema)) = &self.complete else { return Ok(None) };
+        Err(Error::content(path, format!("the file lacks column '{}'", schema.fields()[field].name)))
     }
 
     fn deleted_rows(&self) -> Result<roaring::RoaringBitmap> {
@@ -180,19 +190,16 @@ impl Sink for Batches<'_> {
 /// types that the filters of [`DataFile::deleted_keys`] get.
 ///
 /// # Errors
-/// If the file cannot be read, or `each` fails.
+/// If the file cannot be read, it lacks a field although they are required, or `each` fails.
 pub fn read_fields(
     path: &Path,
     schema: &Arc<TableSchema>,
-    fields: &[usize],
+    (fields, are_required): (&[usize], bool),
     cancel: &Cancel,
     each: &mut dyn FnMut(&RecordBatch) -> Result<()>,
 ) -> Result<()> {
-    let files = Files::of_selected(
-        vec![path.to_owned()],
-        Selected { schema: schema.clone(), files: vec![(Arc::new(Whole), None)] },
-        cancel,
-    );
+    let whole = Whole { complete: are_required.then(|| (path.to_owned(), schema.clone())) };
+    let files = Files::of_selected(vec![path.to_owned()], Selected::new(schema, vec![(Arc::new(whole), None)]), cancel);
     let columns: Vec<u32> = fields.iter().map(|at| *at as u32).collect();
     files.read(&columns, &Filters::default(), 1, &mut Batches(each))
 }

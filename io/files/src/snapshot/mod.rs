@@ -20,6 +20,9 @@ pub trait Snapshot: Send + Sync {
     /// An estimate of its rows, which is the same in every process.
     fn rows(&self) -> u64;
 
+    /// The size of its data files, if the metadata has it.
+    fn file_bytes(&self) -> Option<u64>;
+
     /// The bytes from which another process opens the same snapshot.
     fn encode(&self) -> Vec<u8>;
 

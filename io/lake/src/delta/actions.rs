@@ -14,7 +14,7 @@ use stoa_files::internal::{FieldType, TableField, TableSchema, percent_decoded, 
 
 use crate::Result;
 use crate::metrics::{ColumnMetrics, Metric, MetricsBuilder};
-use crate::storage::{Decoded, Opened, check_size};
+use crate::storage::{Decoded, Opened, check_size, normalized};
 
 /// Estimates the rows of a file without statistics.
 const ROW_BYTES: u64 = 64;
@@ -118,9 +118,10 @@ pub(super) struct Vector {
 
 /// A data file with a deletion vector, which together are what `add` and `remove` refer to.
 pub(super) struct LogicalFile {
-    /// Without percent-encoding.
+    /// Without percent-encoding, and [`normalized`].
     pub path: String,
     pub vector: Option<Box<Vector>>,
+    pub size: u64,
     /// By physical name.
     partition_values: Box<[(String, Option<String>)]>,
 }
@@ -129,7 +130,7 @@ impl LogicalFile {
     fn new(action: FileAction) -> LogicalFile {
         let (vector, partition_values) =
             (action.deletion_vector.map(Box::new), action.partition_values.into_iter().flatten().collect());
-        LogicalFile { path: percent_decoded(&action.path), vector, partition_values }
+        LogicalFile { path: normalized(&percent_decoded(&action.path)), vector, size: action.size.unwrap_or(0), partition_values }
     }
 
     pub fn key(&self) -> Key<'_> {
@@ -190,7 +191,7 @@ impl Actions {
                 return Err(file.invalid("the log file is empty"));
             }
         } else {
-            read_fields(&file.path, &CHECKPOINT_SCHEMA, &[0, 1, 2, 3], cancel, &mut |batch| {
+            read_fields(&file.path, &CHECKPOINT_SCHEMA, (&[0, 1, 2, 3], false), cancel, &mut |batch| {
                 cancel.check().map_err(|error| file.invalid(error))?;
                 for (field, values) in CHECKPOINT_SCHEMA.fields().iter().zip(batch.columns()) {
                     let mut values = values.as_string_view().iter().flatten();

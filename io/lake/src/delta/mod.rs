@@ -140,6 +140,11 @@ impl Snapshot for Table {
         self.rows
     }
 
+    fn file_bytes(&self) -> Option<u64> {
+        let files = self.parts.iter().flat_map(|part| part.actions.added.iter().zip(&part.live));
+        Some(files.filter(|(_, is_live)| **is_live).fold(0, |sum: u64, (file, _)| sum.saturating_add(file.size)))
+    }
+
     fn encode(&self) -> Vec<u8> {
         Identity::Delta(self.pinned.clone()).encode()
     }
@@ -185,7 +190,7 @@ impl Manifest for Part {
     }
 
     fn path(&self, file: usize) -> Result<PathBuf> {
-        self.context.storage.locate(&self.context.location(&self.actions.added[file].path))
+        self.context.storage.locate_file(&self.context.location(&self.actions.added[file].path))
     }
 
     fn data_file(&self, file: usize) -> Result<Arc<dyn DataFile>> {

@@ -130,7 +130,7 @@ impl Decoded for DeletedRows {
 impl DeletedRows {
     fn read(storage: &Storage, file: &Opened) -> Result<DeletedRows> {
         let mut all = DeletedRows(HashMap::new());
-        read_fields(&file.path, &POSITION_SCHEMA, &[0, 1], &storage.cancel, &mut |batch| {
+        read_fields(&file.path, &POSITION_SCHEMA, (&[0, 1], true), &storage.cancel, &mut |batch| {
             let (paths, positions) = (batch.column(0).as_string_view(), batch.column(1).as_primitive::<Int64Type>());
             let rows: Option<Vec<(&str, i64)>> = paths.iter().zip(positions).map(|(path, position)| path.zip(position)).collect();
             let rows = rows.ok_or_else(|| file.invalid("a position delete has no file_path or no pos"))?;

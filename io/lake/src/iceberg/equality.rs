@@ -86,7 +86,7 @@ impl KeyGroup {
     pub fn read(&self, storage: &Storage, schema: &Arc<TableSchema>) -> Result<Keys> {
         let mut keys = Keys { fields: self.fields.clone(), encoder: None, sequences: HashMap::new(), bytes: 0 };
         for (location, sequence) in &self.files {
-            read_fields(&storage.locate(location)?, schema, &self.fields, &storage.cancel, &mut |batch| {
+            read_fields(&storage.locate_file(location)?, schema, (&self.fields, true), &storage.cancel, &mut |batch| {
                 storage.cancel.check().map_err(|error| invalid(location, error))?;
                 keys.add(batch.columns(), *sequence).map_err(|error| invalid(location, error))?;
                 let size = check_size("the set of equality deletes", keys.bytes);

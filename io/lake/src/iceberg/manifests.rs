@@ -6,6 +6,7 @@ use std::sync::Arc;
 use stoa_ingest::internal::{AvroValue, read_avro_values};
 
 use super::binary;
+use super::metadata::{Summary, Total};
 use super::partitions::Values;
 use crate::Result;
 use crate::metrics::{ColumnMetrics, Metric, MetricsBuilder};
@@ -111,6 +112,21 @@ impl ManifestList {
             check_size("the decoded manifest list", list.bytes)
         })?;
         Ok(list)
+    }
+
+    /// The sum of a count over the manifests, if all have it.
+    pub fn total(&self, count: fn(&ListEntry) -> Option<u64>) -> Option<u64> {
+        self.entries.iter().try_fold(0, |sum: u64, entry| sum.checked_add(count(entry)?))
+    }
+
+    /// Whether it lacks manifests. Avro does not show a cut between two blocks. Writers get single totals wrong, so two have to show it.
+    pub fn is_short_of(&self, summary: &Summary) -> bool {
+        let is_below = |own: Option<u64>, totals: &[Total]| {
+            own.is_some_and(|own| own < totals.iter().filter_map(|total| total.0).fold(0, u64::saturating_add))
+        };
+        let rows = [summary.total_records, summary.total_position_deletes, summary.total_equality_deletes];
+        is_below(self.total(|entry| entry.files), &[summary.total_data_files, summary.total_delete_files])
+            && is_below(self.total(|entry| entry.rows), &rows)
     }
 }
 

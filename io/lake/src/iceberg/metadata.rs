@@ -69,10 +69,27 @@ struct SnapshotEntry {
     summary: Option<Summary>,
 }
 
-#[derive(Deserialize)]
-#[serde(rename_all = "kebab-case")]
-struct Summary {
-    total_records: Option<Value>,
+/// The totals in the summary of a snapshot. All are optional.
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+#[serde(default, rename_all = "kebab-case")]
+pub(super) struct Summary {
+    pub total_records: Total,
+    pub total_data_files: Total,
+    pub total_files_size: Total,
+    pub total_delete_files: Total,
+    pub total_position_deletes: Total,
+    pub total_equality_deletes: Total,
+}
+
+/// A number, which writers store as a string.
+#[derive(Clone, Copy, Default, Serialize, Deserialize)]
+#[serde(from = "Value")]
+pub(super) struct Total(pub Option<u64>);
+
+impl From<Value> for Total {
+    fn from(value: Value) -> Total {
+        Total(value.as_u64().or_else(|| value.as_str()?.parse().ok()))
+    }
 }
 
 #[derive(Deserialize)]
@@ -94,8 +111,7 @@ pub(crate) struct Pinned {
     pub(super) specs: Vec<PartitionSpec>,
     /// `None`: the table has no snapshot yet.
     pub(super) manifest_list: Option<String>,
-    /// From the summary of the snapshot.
-    pub(super) rows: Option<u64>,
+    pub(super) summary: Summary,
 }
 
 impl Decoded for Metadata {
@@ -145,7 +161,6 @@ impl Metadata {
         let mut ids: HashSet<_> = fields(schema).iter().map(|field| field["id"].as_i64()).collect();
         let other_fields = self.schemas.iter().rev().filter_map(|schema| schema["fields"].as_array()).flatten();
         let only_spec = || self.partition_spec.clone().map(|fields| PartitionSpec { spec_id: 0, fields });
-        let rows = snapshot.and_then(|snapshot| snapshot.summary.as_ref()?.total_records.as_ref()?.as_str()?.parse().ok());
         Ok(Pinned {
             name: name.to_owned(),
             schema: schema.clone(),
@@ -153,7 +168,7 @@ impl Metadata {
             name_mapping: self.properties.as_ref().and_then(|all| all.get(NAME_MAPPING)?.as_str()).map(str::to_owned),
             specs: if self.partition_specs.is_empty() { only_spec().into_iter().collect() } else { self.partition_specs.clone() },
             manifest_list: snapshot.and_then(|snapshot| snapshot.manifest_list.clone()),
-            rows,
+            summary: snapshot.and_then(|snapshot| snapshot.summary).unwrap_or_default(),
         })
     }
 

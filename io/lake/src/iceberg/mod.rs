@@ -57,8 +57,8 @@ pub(crate) fn open(storage: &Storage, pinned: Pinned) -> Result<Arc<dyn Snapshot
     let specs: HashMap<_, _> = pinned.specs.iter().map(|spec| (spec.spec_id, Arc::new(Spec::new(spec, &schema)))).collect();
     let list = pinned.manifest_list.as_deref().map(|location| storage.cached(location, ManifestList::read)).transpose()?;
     if let Some((location, list)) = pinned.manifest_list.as_deref().zip(list.as_deref()) {
-        if list.entries.is_empty() && pinned.rows.is_some_and(|rows| rows > 0) {
-            return Err(invalid(location, "the manifest list is truncated: it is empty, but the snapshot has rows"));
+        if list.is_short_of(&pinned.summary) {
+            return Err(invalid(location, "the manifest list is truncated: it has fewer files and rows than its snapshot"));
         }
         if let Some(entry) = list.entries.iter().find(|entry| !specs.contains_key(&entry.spec_id)) {
             return Err(invalid(&entry.location, format!("the table has no partition spec {}", entry.spec_id)));
@@ -133,8 +133,16 @@ impl Snapshot for Table {
     }
 
     fn rows(&self) -> u64 {
-        let mut rows = self.entries().iter().filter(|entry| !entry.has_deletes).map(|entry| entry.rows);
-        self.pinned.rows.or_else(|| rows.try_fold(0, |sum: u64, rows| sum.checked_add(rows?))).unwrap_or(0)
+        self.pinned
+            .summary
+            .total_records
+            .0
+            .or_else(|| self.list.as_ref()?.total(|entry| if entry.has_deletes { Some(0) } else { entry.rows }))
+            .unwrap_or(0)
+    }
+
+    fn file_bytes(&self) -> Option<u64> {
+        self.pinned.summary.total_files_size.0
     }
 
     fn encode(&self) -> Vec<u8> {
@@ -202,7 +210,7 @@ impl Manifest for DataManifest<'_> {
     fn path(&self, file: usize) -> Result<PathBuf> {
         let entry = &self.file.entries[file];
         match &entry.content {
-            Content::Data => self.table.storage.locate(&entry.location),
+            Content::Data => self.table.storage.locate_file(&entry.location),
             Content::Refused(why) => Err(invalid(&entry.location, why)),
             _ => Err(invalid(&self.listed.location, "a data manifest has a delete file")),
         }

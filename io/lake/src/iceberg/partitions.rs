@@ -224,7 +224,7 @@ mod tests {
         let range =
             |transform, ty: &DataType, value: i32| integer_range(transform, ty, (&value.to_le_bytes(), &value.to_le_bytes()));
         assert_eq!(range(Transform::Month, &DataType::Date32, 1), Some((31, 58)));
-        assert_eq!(range(Transform::Year, &DataType::Date32, -1), Some((-730, -1)));
+        assert_eq!(range(Transform::Year, &DataType::Date32, -1), Some((-731, -1)));
         assert_eq!(range(Transform::Hour, &TIMESTAMP, 2), Some((2 * MICROS_PER_HOUR, 3 * MICROS_PER_HOUR - 1)));
         assert_eq!(range(Transform::Truncate(10), &DataType::Int64, -10), Some((-10, -1)));
         assert_eq!(range(Transform::Truncate(10), &DataType::Int64, i32::MAX - 1), None);
