@@ -5,7 +5,7 @@ usage: lake.py --parquet FOLDER --work FOLDER [--parts tpch,deletes,planning] [-
 
 tpch      TPC-H on both formats, against the same data files as plain Parquet and against chDB's icebergLocal and deltaLakeLocal
 deletes   Scans of lineitem with 1% scattered position deletes, against the clean table
-planning  Warm planning for one partition among FILES files, in milliseconds
+planning  A whole query on one partition among FILES files. Files are selected when the scan starts, so "planned in" would omit that
 
 The `tpch_parquet` example of stoa-datasets makes the Parquet files. The tables stay in the work folder for the next run. Each query is warmed
 up and then runs RUNS times, the variants taking turns, and the run with the least CPU time counts. Needs Linux. STOA names the binary.
@@ -17,7 +17,6 @@ from __future__ import annotations
 import argparse
 import importlib
 import importlib.util
-import re
 import sys
 import tempfile
 import time
@@ -135,13 +134,11 @@ def deletes(node: Any, args: argparse.Namespace) -> None:
 
 def planning(node: Any, args: argparse.Namespace) -> None:
     folder = lake_tables.cached(args.work / f"files{args.files}", partial(lake_tables.many_files, args.files))
-    print("\n| Format | First query, CPU ms | Warm planning, ms | Warm query, CPU ms |\n|---|---|---|---|")
+    print("\n| Format | First query, CPU ms | Warm query, CPU ms |\n|---|---|---|")
     for name in ("iceberg", "delta"):
         run, query = stoa_variant(node, f"planning_{name}", {}), f"SELECT sum(id) FROM {name}_scan('{folder}/{name}') WHERE part = "
         first, parts = run(f"{query}0")[0], range(1, 4 * args.runs + 1)
-        plans = (str(run(f"EXPLAIN ANALYZE {query}{part}")[1][-1]) for part in parts)
-        planned = median(float(re.findall(r"planned in ([\d.]+) ms", plan)[0]) for plan in plans)
-        print(f"| {name} | {first * 1000:.1f} | {planned:.1f} | {median(run(f'{query}{part}')[0] for part in parts) * 1000:.1f} |", flush=True)
+        print(f"| {name} | {first * 1000:.1f} | {median(run(f'{query}{part}')[0] for part in parts) * 1000:.1f} |", flush=True)
 
 
 def main() -> None:
