@@ -176,6 +176,7 @@ impl Cli {
     /// # Errors
     /// As [`Cli::read`].
     #[doc(hidden)]
+    #[cfg_attr(not(feature = "cluster"), expect(clippy::needless_pass_by_value, reason = "only servers keep their arguments"))]
     pub fn read_with_defaults(
         mut command: clap::Command,
         arguments: Vec<OsString>,
