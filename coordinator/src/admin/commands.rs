@@ -48,12 +48,7 @@ impl ClusterAdmin {
         let on = |database: &str| Cluster::named(database, auth.user, shared).with_principal(auth.principal.clone());
         let (store, restore) = (|| on(own), Job::RestoreRedundancy);
         let done = match command {
-            AdminCommand::CreateDatabase { name, if_not_exists: true, .. }
-            | AdminCommand::CreateCollatedDatabase { name, if_not_exists: true, .. }
-                if self.catalog().resolve(name).is_ok() =>
-            {
-                format!("database {name} already exists, skipping")
-            }
+            _ if let Some(notice) = skipped(command, &self.catalog()) => notice,
             AdminCommand::CreateDatabase { name, partitions, redundancy, asynchronous, .. } => {
                 self.create_database(name, *partitions, *redundancy, *asynchronous, super::Initial::default())?
             }
@@ -62,9 +57,6 @@ impl ClusterAdmin {
                 self.create_database(name, *partitions, *redundancy, *asynchronous, initial)?
             }
             AdminCommand::SetCollation { database, collation } => self.set_collation(database, collation)?,
-            AdminCommand::DropDatabase { name, if_exists: true } if self.catalog().resolve(name).is_err() => {
-                format!("database {name} does not exist, skipping")
-            }
             AdminCommand::DropDatabase { name, .. } => drop_database(&on(name), name)?,
             AdminCommand::AddLeaf { address, group } => self.add_leaf(shared, address, (*group > 0).then_some(*group))?,
             AdminCommand::RemoveLeaf { address, force } => self.remove_leaf(address, *force, cancel)?,
@@ -107,6 +99,20 @@ impl ClusterAdmin {
             super::freshness::publish(self);
         }
         Ok(Outcome::Done(done))
+    }
+}
+
+/// The notice of a command that IF EXISTS or IF NOT EXISTS leaves without effect.
+fn skipped(command: &AdminCommand, catalog: &stoa_catalog::Catalog) -> Option<String> {
+    match command {
+        AdminCommand::CreateDatabase { name, if_not_exists: true, .. }
+        | AdminCommand::CreateCollatedDatabase { name, if_not_exists: true, .. } => {
+            catalog.resolve(name).is_ok().then(|| format!("database {name} already exists, skipping"))
+        }
+        AdminCommand::DropDatabase { name, if_exists: true } => {
+            catalog.resolve(name).is_err().then(|| format!("database {name} does not exist, skipping"))
+        }
+        _ => None,
     }
 }
 

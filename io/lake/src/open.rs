@@ -49,7 +49,7 @@ pub fn open_delta(storage: &Storage, root: &str, version: Option<u64>) -> Result
 /// The snapshot that [`Snapshot::encode`] has described.
 ///
 /// # Errors
-/// If its metadata is no longer there, or this process may not read it.
+/// If its metadata is gone, or this process may not read it.
 pub fn reopen(storage: &Storage, identity: &[u8]) -> Result<Arc<dyn Snapshot>> {
     match serde_json::from_slice(identity).map_err(|error| invalid("a shared snapshot", error))? {
         Identity::Iceberg(pinned) => iceberg::open(storage, pinned),

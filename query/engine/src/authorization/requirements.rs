@@ -33,12 +33,7 @@ impl Requirements<'_> {
             Statement::ShowTables | Statement::Use { .. } | Statement::CreateTemporaryView { .. } => Ok(()),
             Statement::CreateTable(table) | Statement::CreateTableAs { table, .. } => self.check_create_table(table),
             Statement::CreateView { name, or_replace, .. } => self.check_create_view(name, *or_replace),
-            Statement::Function(statement) => match statement.action {
-                FunctionAction::Create { or_replace, .. } => self.check_create(Right::CreateRoutine, &statement.key, or_replace),
-                FunctionAction::Drop { .. } => self.account.check_table(Privilege::Drop, &statement.key),
-                // It is checked like a call.
-                FunctionAction::ShowCreate => Ok(()),
-            },
+            Statement::Function(statement) => self.check_function(&statement.action, &statement.key),
             Statement::MaterializedView(statement) => self.check_materialized_view(statement),
             Statement::CreateSequence(sequence) => self.account.check(Privilege::Create, &self.place(&sequence.name)),
             Statement::DropTable { names, .. }
@@ -96,6 +91,15 @@ impl Requirements<'_> {
             Statement::Pipeline(statement) => self.check_pipeline_statement(statement),
             // The privileges depend on the stored pipeline.
             Statement::SkipPipelineFile { .. } | Statement::Mirror(_) => Ok(()),
+        }
+    }
+
+    fn check_function(&self, action: &FunctionAction, key: &str) -> Result<()> {
+        match action {
+            FunctionAction::Create { or_replace, .. } => self.check_create(Right::CreateRoutine, key, *or_replace),
+            FunctionAction::Drop { .. } => self.account.check_table(Privilege::Drop, key),
+            // It is checked like a call.
+            FunctionAction::ShowCreate => Ok(()),
         }
     }
 

@@ -75,6 +75,17 @@ impl Dispatcher {
         Ok(())
     }
 
+    /// The checks that precede any effect of a statement, such as an implicit commit.
+    fn check_allowed(&self, statement: &Statement) -> Result<()> {
+        if let Statement::CreateTable(table) | Statement::CreateTableAs { table, .. } = statement {
+            definition::check_ignored(self.writes(), table)?;
+        }
+        self.queries().check_privileges(statement)?;
+        self.ddl().check_mirrors_remain(statement)?;
+        // The target of a cached statement is a stored table.
+        if self.cached.is_some() { Ok(()) } else { catalog_databases::check_targets(self.store(), statement) }
+    }
+
     /// Runs a statement whose temporary tables have their internal names.
     fn dispatch_named(
         &self,
@@ -84,15 +95,7 @@ impl Dispatcher {
         progress: &Progress,
         out: &mut Out<'_>,
     ) -> Result<()> {
-        if let Statement::CreateTable(table) | Statement::CreateTableAs { table, .. } = statement {
-            definition::check_ignored(self.writes(), table)?;
-        }
-        self.queries().check_privileges(statement)?;
-        self.ddl().check_mirrors_remain(statement)?;
-        // The target of a cached statement is a stored table.
-        if self.cached.is_none() {
-            catalog_databases::check_targets(self.store(), statement)?;
-        }
+        self.check_allowed(statement)?;
         if self.skip_dependent_view(statement)? {
             return out.send(Outcome::Done(String::new()));
         }
@@ -199,7 +202,7 @@ impl Dispatcher {
     }
 
     fn execute_by_kind(&self, statement: &Statement, cancel: &CancelToken, progress: &Progress, out: &mut Out<'_>) -> Result<()> {
-        let (writes, done) = (self.writes(), |message: String| Ok(Outcome::Done(message)));
+        let (store, writes, done) = (self.store(), self.writes(), |message: String| Ok(Outcome::Done(message)));
         let outcome = match statement {
             Statement::Query(query) => {
                 return self.invoke(&self.queries().compile_query(statement, query)?, cancel, progress, out);
@@ -207,11 +210,9 @@ impl Dispatcher {
             Statement::Explain { query, analyze, json } => explain::run(writes, query, (*analyze, *json), cancel),
             Statement::CreateTable(table) => done(create::create_table(writes, table, cancel)?),
             Statement::CreateTableAs { table, query } => done(create::create_table_as(writes, table, query, cancel)?),
-            Statement::DropTable { names, if_exists } => {
-                done(drop_tables(self.store(), names, *if_exists, Disposal::Recycle, cancel)?)
-            }
+            Statement::DropTable { names, if_exists } => done(drop_tables(store, names, *if_exists, Disposal::Recycle, cancel)?),
             Statement::DropTableCascade { names, if_exists, purge } => {
-                done(drop_cascade(self.store(), names, *if_exists, *purge, cancel)?)
+                done(drop_cascade(store, names, *if_exists, *purge, cancel)?)
             }
             Statement::MaterializedView(statement) => done(materialized_views::run(writes, statement, cancel)?),
             Statement::RowPolicy(statement) => crate::ddl::row_policies::run(writes, statement, cancel),
@@ -226,7 +227,7 @@ impl Dispatcher {
                 done(self.drop_indexes((names, table.as_deref(), *if_exists), cancel, progress)?)
             }
             Statement::RenameTables(pairs) => done(alter::rename_tables(writes, pairs, cancel)?),
-            Statement::CreateView { name, if_not_exists: true, .. } if self.store().view(name).is_some() => {
+            Statement::CreateView { name, if_not_exists: true, .. } if store.view(name).is_some() => {
                 done(format!("view {name} already exists, skipping"))
             }
             Statement::CreateView { name, or_replace, query, .. } => done(views::create_view(writes, name, query, *or_replace)?),
@@ -265,7 +266,7 @@ impl Dispatcher {
             Statement::SetTimeZone { zone } => done(self.set_time_zone(zone)?),
             Statement::Session(of_session) => return self.run_of_session(of_session, cancel, progress, out),
             Statement::Kill { id, connection } => done(self.kill(*id, *connection, cancel)?),
-            Statement::LeaveOut { offline } => done(self.store().deployment().leave_out(*offline)?),
+            Statement::LeaveOut { offline } => done(store.deployment().leave_out(*offline)?),
         };
         out.send(with_visible_names(outcome?))
     }

@@ -69,15 +69,6 @@ impl Queries<'_, '_> {
             }
             self.namespace.catalog.may_read_stored(&name)?;
         }
-        if entry.is_none()
-            && let Some(mut info) = self.namespace.catalog.streamed_table(&name, &self.context.wanted)?
-        {
-            for column in info.columns.iter_mut().filter(|column| column.ty == stoa_plan::DataType::Utf8) {
-                column.ty = self.conversions().connection_text();
-            }
-            self.settings.mark_single_use();
-            return Ok(self.scan(&info, false));
-        }
         match entry {
             Some(CatalogEntry::Table(info)) if let Some(filter) = self.namespace.catalog.row_filter(&info.name)? => {
                 let (table, rows) = (info.name.clone(), self.scan_series(info));
@@ -101,15 +92,25 @@ impl Queries<'_, '_> {
                 self.view(&name, &text, SearchPath::InvokerView)
             }
             Some(CatalogEntry::View(text)) => self.view(&name, &text, SearchPath::of_view(temporary)),
-            None => match self.namespace.catalog.system_table(&name, &self.context.wanted)? {
-                Some(table) => Ok(self.system_table(&name, table)),
-                // A table of one row without columns, in MySQL and Oracle.
-                None if qualifier.is_none() && plain.eq_ignore_ascii_case("dual") => {
-                    Ok(Relation { plan: single_row(), columns: vec![] })
-                }
-                None if self.namespace.catalog.is_external(&name) => self.external_table(&name),
-                None => Err(self.namespace.missing_table(&name)),
-            },
+            None => self.unstored(&name, qualifier.is_none() && plain.eq_ignore_ascii_case("dual")),
+        }
+    }
+
+    /// The rows of a name that no table or view has.
+    fn unstored(&mut self, name: &str, is_dual: bool) -> Result<Relation, SqlError> {
+        if let Some(mut info) = self.namespace.catalog.streamed_table(name, &self.context.wanted)? {
+            for column in info.columns.iter_mut().filter(|column| column.ty == stoa_plan::DataType::Utf8) {
+                column.ty = self.conversions().connection_text();
+            }
+            self.settings.mark_single_use();
+            return Ok(self.scan(&info, false));
+        }
+        match self.namespace.catalog.system_table(name, &self.context.wanted)? {
+            Some(table) => Ok(self.system_table(name, table)),
+            // A table of one row without columns, in MySQL and Oracle.
+            None if is_dual => Ok(Relation { plan: single_row(), columns: vec![] }),
+            None if self.namespace.catalog.is_external(name) => self.external_table(name),
+            None => Err(self.namespace.missing_table(name)),
         }
     }
 
