@@ -49,6 +49,7 @@ use crate::cluster::{self, DdlLeases};
 use crate::membership::consensus_error;
 use crate::processes::Processes;
 use crate::supervision::Supervision;
+pub(crate) use moves::drop_copy;
 pub(crate) use table_index::TableClass;
 
 /// How long a new database waits for its replicas; they come after it too.
@@ -309,13 +310,6 @@ impl ClusterAdmin {
             }
         }
         Ok(())
-    }
-
-    /// Deletes a copy that the catalog does not assign to its leaf. The leaf refuses that until its orders say the same, and one that
-    /// has just started has none.
-    pub(crate) fn drop_copy(&self, address: &str, database: &str, ordinal: u32) -> Result<()> {
-        self.order(&[address.to_owned()])?;
-        Ok(self.leaves.leaf(address)?.drop_partition(database, ordinal)?)
     }
 
     /// A dropped database without contents is not worth keeping when its storage name or one of its leaves is needed.

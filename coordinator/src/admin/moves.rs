@@ -319,7 +319,7 @@ impl ClusterAdmin {
                     (true, _) => "kept: the partition has no master that is online".to_owned(),
                     (false, true) => "to be removed".to_owned(),
                     (false, false) => {
-                        let removed = self.drop_copy(&leaf.address, &copy.database, copy.ordinal);
+                        let removed = drop_copy(self, &leaf.address, &copy.database, copy.ordinal);
                         removed.map_or_else(|error| error.to_string(), |()| "removed".to_owned())
                     }
                 };
@@ -340,6 +340,13 @@ fn may_be_last_copy(catalog: &Catalog, reports: &BTreeMap<NodeId, Report>, store
         let is_healthy = |master: NodeId| reports.get(&master).is_some_and(|report| !report.copies.iter().any(fails));
         database.partitions.get(ordinal as usize).is_some_and(|p| !p.copies.master.is_some_and(is_healthy))
     })
+}
+
+/// Deletes a copy that the catalog does not assign to its leaf. The leaf refuses that until its orders say the same, and one that
+/// has just started has none.
+pub(crate) fn drop_copy(admin: &ClusterAdmin, address: &str, database: &str, ordinal: u32) -> Result<()> {
+    admin.order(&[address.to_owned()])?;
+    Ok(admin.leaves.leaf(address)?.drop_partition(database, ordinal)?)
 }
 
 #[cfg(test)]

@@ -53,7 +53,7 @@ impl Watch {
         let Some(leaf) = catalog.leaves.get(&leaf).map(|leaf| leaf.address.clone()) else { return };
         let (watch, database) = (self.clone(), database.to_owned());
         let drop = move || {
-            if let Err(error) = watch.shared.admin.drop_copy(&leaf, &database, ordinal) {
+            if let Err(error) = crate::admin::drop_copy(&watch.shared.admin, &leaf, &database, ordinal) {
                 // CLEAR ORPHAN DATABASES lists and removes it.
                 tracing::info!(leaf, database, ordinal, %error, "could not remove an unused copy: it remains as an orphan");
             }

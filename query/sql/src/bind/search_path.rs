@@ -109,23 +109,15 @@ impl Queries<'_, '_> {
             Some(table) => Ok(self.system_table(name, table)),
             // A table of one row without columns, in MySQL and Oracle.
             None if is_dual => Ok(Relation { plan: single_row(), columns: vec![] }),
-            None if self.namespace.catalog.is_external(name) => self.external_table(name),
+            None if self.namespace.catalog.is_external(name) => {
+                let (info, readable) = self.namespace.external_table(name)?;
+                self.settings.mark_single_use();
+                match readable {
+                    Some(readable) => self.scan_readable(name, &info, &readable),
+                    None => Ok(self.scan_series(info)),
+                }
+            }
             None => Err(self.namespace.missing_table(name)),
-        }
-    }
-
-    /// A table of an external catalog. Without a privilege, no request is sent.
-    fn external_table(&mut self, name: &str) -> Result<Relation, SqlError> {
-        let is_checked = self.namespace.search_path != SearchPath::StoredView;
-        let readable = is_checked.then(|| self.namespace.granted_columns(name)).flatten();
-        if is_checked && readable.is_none() {
-            self.namespace.catalog.may_read_stored(name)?;
-        }
-        let info = self.namespace.catalog.external_table(name)?.ok_or_else(|| self.namespace.missing_table(name))?;
-        self.settings.mark_single_use();
-        match readable {
-            Some(readable) => self.scan_readable(name, &info, &readable),
-            None => Ok(self.scan_series(info)),
         }
     }
 
@@ -192,6 +184,16 @@ impl Queries<'_, '_> {
 }
 
 impl Namespace<'_> {
+    /// A table of an external catalog, with its readable columns if these are not all. Without a privilege, no request is sent.
+    fn external_table(&self, name: &str) -> Result<(crate::TableInfo, Option<Vec<String>>), SqlError> {
+        let is_checked = self.search_path != SearchPath::StoredView;
+        let readable = is_checked.then(|| self.granted_columns(name)).flatten();
+        if is_checked && readable.is_none() {
+            self.catalog.may_read_stored(name)?;
+        }
+        Ok((self.catalog.external_table(name)?.ok_or_else(|| self.missing_table(name))?, readable))
+    }
+
     /// The columns of a table that the user may read, if these are some but not all.
     fn granted_columns(&self, table: &str) -> Option<Vec<String>> {
         // A view could come to show columns that are added or renamed later, so it needs the whole table.
