@@ -22,9 +22,11 @@ def test_a_crash_before_or_after_any_upload_leaves_no_gap(start, shape, bucket):
     with Bank(stoa, bucket) as bank:
         for kind, takes_effect in itertools.product(("/uploads/", "/segments/", "/log/", "/head/"), (False, True)):
             writers, has_crashed = stoa.coordinators if kind == "/head/" else stoa.leaves or stoa.nodes, threading.Event()
+            # Of concurrent uploads only one may kill, or a late one would kill the restarted nodes.
+            first = threading.Lock()
 
-            def crash(request, kind=kind, takes_effect=takes_effect, writers=writers, has_crashed=has_crashed):
-                if request.command == "PUT" and kind in request.path and not has_crashed.is_set():
+            def crash(request, kind=kind, takes_effect=takes_effect, writers=writers, has_crashed=has_crashed, first=first):
+                if request.command == "PUT" and kind in request.path and first.acquire(blocking=False):
                     if takes_effect:
                         request.forward()
                     for node in writers:
