@@ -145,3 +145,12 @@ def test_nested_timestamps_of_96_bits(server, tmp_path):
     pq.write_table(rows, path, use_deprecated_int96_timestamps=True, store_schema=False)
     for source in (f"delta_scan('{tmp_path}/table')", f"'{path}'"):
         assert_rows(server, f"SELECT * FROM {source}", rows)
+
+
+def test_checkpoint_without_its_add_column(server, tmp_path):
+    table = SmallDelta(tmp_path).append([0])
+    DeltaTable(table.folder).delete()
+    assert ids(server, table.checkpoint().scan) == []
+    path = max(table.append([1]).checkpoint().log.glob("*.checkpoint.parquet"))
+    pq.write_table(pq.ParquetFile(path).read().drop_columns("add"), path)
+    assert "lacks column 'add'" in server.error(f"SELECT id FROM {table.scan}")

@@ -199,6 +199,10 @@ impl Actions {
                 }
                 Ok(())
             })?;
+            // A missing column reads as NULL, which would pass for a table without files.
+            if actions.added.is_empty() && actions.sidecars.is_empty() {
+                read_fields(&file.path, &CHECKPOINT_SCHEMA, (&[0], true), cancel, &mut |_| Ok(()))?;
+            }
         }
         actions.bytes += metrics.bytes(actions.added.len());
         Ok(Actions { metrics: metrics.finish(actions.added.len()), ..actions })
