@@ -68,6 +68,7 @@ install_lints() { { cargo clippy --version >/dev/null 2>&1 || rustup component a
 install_minimal_lints() { install_lints; }
 install_python_lints() { pip_install "$tools/lints" ruff==0.17.8 mypy==2.5.0 pytest==9.2.0; }
 install_js_lints() { npm_install "$tools/eslint" eslint@9.39.1 @eslint/js@9.39.1 globals@17.15.1; }
+install_workflows() { [ -x "$tools/workflows/bin/actionlint" ] || conda_install "$tools/workflows" actionlint=1.7.12 shellcheck=0.11.0; }
 install_generated() { have capnp capnproto; }
 install_valgrind() { have valgrind valgrind; }
 install_instructions() { install_valgrind; }

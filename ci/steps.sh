@@ -76,6 +76,12 @@ step_js_lints() {
     checked '*.js' '*.mjs' '*.cjs' | NODE_PATH="$tools/eslint/node_modules" xargs "$tools/eslint/node_modules/.bin/eslint" --config ci/eslint.config.cjs
 }
 
+step_workflows() (
+    PATH="$tools/workflows/bin:$PATH"
+    actionlint
+    shellcheck ci/runner.sh ci/packages/{*.sh,postinst,prerm,postrm,container/stoa-container}
+)
+
 # `cargo test` for aarch64, under emulation.
 arm_test() (
     if ! rust_targets_arm; then
