@@ -67,6 +67,7 @@ pub mod internal {
     pub use crate::definition::conform::ColumnRules;
     pub use crate::definition::global_keys::{GlobalKey, KeyOwners, global_keys, has_global_keys};
     pub use crate::definition::indexes::{TableIndex, ordered_column, table_indexes};
+    pub use crate::definition::pipeline::{is_withheld, withheld};
     pub use crate::definition::row_policies::RowPolicy;
     pub use crate::disk::mapped::has_excess_mappings;
     pub use crate::disk::private::{create_private_folder, private_file, replace_file};

@@ -65,8 +65,10 @@ def test_balances_agree_in_every_snapshot(own_source, start, shape):
         for round in range(KILLS):
             if round % 5 == 1:
                 mirror.sql(f"ALTER PIPELINE m RESYNC TABLE pgbench_{chance.choice(list(TABLES))}")
-            # A table that gains a column while its copy is due is swapped in, which the manual excepts from the promise.
-            elif round % 7 == 2:
+            # A table that gains a column while its copy is due gets a new definition with that copy.
+            if round % 5 == 1 and round % 2 == 0:
+                mirror.sql("ALTER PIPELINE m RESYNC TABLE pgbench_tellers")
+            if round % 7 == 2 or round % 10 == 6:
                 source.sql(
                     f"ALTER TABLE pgbench_tellers ADD c{round} int DEFAULT {round}",
                     "ALTER TABLE pgbench_branches ALTER bbalance TYPE int USING bbalance + 0",

@@ -1,6 +1,11 @@
 """DDL in the source, which its log does not show."""
 
+import threading
+from contextlib import suppress
+
+import pymysql
 import pytest
+from harness import eventually
 
 SETUP = """CREATE TYPE mood AS ENUM ('sad', 'ok');
 CREATE TABLE t (id int PRIMARY KEY, z int, m mood); INSERT INTO t SELECT i, i, 'sad' FROM generate_series(1, 20) i;
@@ -70,6 +75,46 @@ def test_indexes_policies_views_and_keys_outlive_a_new_definition(source, mirror
     definition = mirror.sql("SHOW CREATE TABLE t")[0][1].lower()
     assert [part for part in ["by_tenant", "sort key", "decimal(20,2)", "`id` bigint"] if part not in definition.replace(", ", ",")] == []
     assert "own" in str(mirror.sql("SHOW ROW POLICIES"))
+
+
+def test_a_join_never_sees_a_table_that_is_about_to_be_replaced(source, mirror):
+    source.sql(*(f"CREATE TABLE {name} (id int PRIMARY KEY, n int); INSERT INTO {name} VALUES (1, 0)" for name in "ab"))
+    mirror.start()
+    mirror.sql("CREATE MATERIALIZED VIEW total AS SELECT sum(n) AS n FROM b")
+    seen, ended = set(), threading.Event()
+
+    def read():
+        with mirror.stoa.server.connect("stoa") as connection, connection.cursor() as cursor:
+            while not ended.is_set():
+                for other in ["b", "total"]:
+                    with suppress(pymysql.OperationalError):
+                        cursor.execute(f"SELECT a.n, o.n FROM a, {other} o")
+                        seen.add(cursor.fetchone())
+
+    reader = threading.Thread(target=read)
+    reader.start()
+    try:
+        for round, type in enumerate(["bigint", "int"] * 4, 1):
+            source.sql(f"ALTER TABLE b ALTER id TYPE {type}; UPDATE a SET n = {round}; UPDATE b SET n = {round}")
+            mirror.sync()
+            eventually(lambda round=round: (round, round) in seen)
+    finally:
+        ended.set()
+        reader.join()
+    assert [pair for pair in seen if pair[0] != pair[1]] == []
+
+
+def test_a_new_table_cannot_be_read_before_its_copy(source, mirror):
+    source.sql("CREATE TABLE a (id int PRIMARY KEY)")
+    mirror.start()
+    # A copy waits for the transactions that are open in the source.
+    with source.connect() as blocker, blocker.transaction():
+        blocker.execute("INSERT INTO a VALUES (1)")
+        source.sql("CREATE TABLE b (id int PRIMARY KEY); INSERT INTO b VALUES (2)")
+        eventually(lambda: ("b",) in mirror.sql("SHOW TABLES"))
+        assert "until pipeline m has copied it" in mirror.stoa.error("SELECT count(*) FROM a, b")
+        assert mirror.sql("SELECT count(*) FROM a") == [(0,)]
+    mirror.check("a", "b")
 
 
 def test_tables_come_and_go(source, mirror):

@@ -1,6 +1,7 @@
 """A mirror does no harm to its source, and notices when the log has a gap."""
 
 import json
+import shutil
 import signal
 import subprocess
 
@@ -47,6 +48,20 @@ def test_a_table_that_loses_its_key_leaves_the_publication(source, single, is_st
     source.sql("UPDATE t SET id = 2", "ALTER TABLE t ADD PRIMARY KEY (id)")
     single.resume()
     single.check("t")
+
+
+def test_a_table_that_loses_its_key_during_a_copy_leaves_the_publication(source, single):
+    source.sql(TABLE, "CREATE TABLE u (id int PRIMARY KEY)")
+    single.start()
+    # A copy waits for the transactions that are open in the source.
+    with source.connect() as blocker, blocker.transaction():
+        blocker.execute("INSERT INTO u VALUES (1)")
+        single.sql("ALTER PIPELINE m RESYNC TABLE u")
+        eventually(lambda: source.slots("temporary").count((True,)), 1)
+        source.sql("ALTER TABLE t DROP CONSTRAINT t_pkey")
+        eventually(lambda: source.sql("SELECT tablename FROM pg_publication_tables"), [("u",)], timeout=20)
+        source.sql("UPDATE t SET id = 2", "ALTER TABLE t ADD PRIMARY KEY (id)")
+    single.check("t", "u")
 
 
 def test_an_idle_slot_advances_and_drop_removes_it(source, mirror):
@@ -318,3 +333,21 @@ def test_a_data_directory_catches_up_without_a_server(source, tmp_path):
         assert sql("START PIPELINE m FOREGROUND; SELECT sum(id) FROM t") == [total]
     (tmp_path / "t.csv").write_text("id\n5\n")
     assert "pipeline" in run_stoa(tmp_path, "load", "--data", "data", "t", "t.csv").stderr
+
+
+@pytest.mark.parametrize("winner, loser", [("original", "copy"), ("copy", "original")])
+def test_of_two_copies_of_a_directory_the_one_behind_the_slot_fails(source, tmp_path, winner, loser):
+    def run(data, text):
+        return run_stoa(tmp_path, "sql", "--data", data, "--format", "csv", "-c", text)
+
+    load, rows = "START PIPELINE m FOREGROUND", "SELECT count(*) FROM t"
+    source.sql(TABLE)
+    assert run("original", f"{source.mirror(None).statement()}; {load}").returncode == 0
+    shutil.copytree(tmp_path / "original", tmp_path / "copy")
+    for count in [2, 3]:
+        source.sql(f"INSERT INTO t VALUES ({count})")
+        assert run(winner, f"{load}; {rows}").stdout.split()[-1] == str(count)
+    source.sql("INSERT INTO t VALUES (4)")
+    assert "has advanced" in run(loser, load).stderr
+    assert run(loser, rows).stdout.split()[-1] == "1"
+    assert run(winner, f"{load}; {rows}").stdout.split()[-1] == "4"

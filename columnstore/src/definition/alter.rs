@@ -98,6 +98,8 @@ pub struct Layout {
     pub(crate) nans_by_value: bool,
     /// Whether a file may have a narrower type than its column.
     pub(crate) widened: bool,
+    /// See [`super::pipeline::is_withheld`].
+    pub(crate) withheld: bool,
     /// See [`TableDef::series_timestamp`].
     pub(crate) series: Option<u32>,
     pub(crate) kind: TableKind,

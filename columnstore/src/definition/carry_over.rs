@@ -22,6 +22,8 @@ pub fn carries_over(later: &TableDef, earlier: &TableDef) -> bool {
         && (&later.name, later.state()) == (&earlier.name, TableState::Live)
         && [earlier.identity(), lasting_identity(earlier)].contains(&later.identity())
         && !later.is_temporary()
+        // A snapshot must not show rows that were withheld when it was taken.
+        && !earlier.layout.withheld
         // A new revision also keeps earlier transactions from committing without a leaf that has joined.
         && !later.reference
         && !earlier.reference

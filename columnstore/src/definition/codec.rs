@@ -38,6 +38,8 @@ const REQUIRES_KEY_TABLE: u64 = 8192;
 const REQUIRES_ROW_POLICIES: u64 = 16384;
 /// The bit for [`TableKind::IngestKeys`].
 const REQUIRES_INGEST_KEYS: u64 = 32768;
+/// The bit for [`super::pipeline::is_withheld`].
+const REQUIRES_WITHHOLDING: u64 = 65536;
 /// The bits that this release knows.
 const KNOWN: u64 = REQUIRES_TTL
     | REQUIRES_INDEXES
@@ -50,7 +52,8 @@ const KNOWN: u64 = REQUIRES_TTL
     | REQUIRES_WIDENING
     | REQUIRES_KEY_TABLE
     | REQUIRES_ROW_POLICIES
-    | REQUIRES_INGEST_KEYS;
+    | REQUIRES_INGEST_KEYS
+    | REQUIRES_WITHHOLDING;
 /// The bit for the types and encodings of format version 4.
 pub(crate) const REQUIRES_NATIVE: u64 = 4;
 
@@ -96,11 +99,7 @@ pub fn decode_proposed(bytes: &[u8]) -> Result<TableDef> {
 
 pub(crate) fn write_definition(def: &TableDef, mut to: table::Builder<'_>) {
     to.set_name(&def.name);
-    let native = if def.uses_native_types() { REQUIRES_NATIVE } else { 0 };
-    let widening = if def.layout.widened { REQUIRES_WIDENING } else { 0 };
-    let json_keys = if def.layout.json_by_value { REQUIRES_JSON_KEYS } else { 0 };
-    let kind = KIND_BITS.iter().find(|(kind, _)| *kind == def.kind()).map_or(0, |(_, bit)| *bit);
-    to.set_required(native | widening | kind | json_keys | if def.needs_version_5() { REQUIRES_VERSION_5 } else { 0 });
+    to.set_required(flag_bits(def));
     to.set_reference(def.reference);
     to.set_one_nan(def.layout.nans_by_value);
     to.set_next_column(def.layout.next);
@@ -162,6 +161,19 @@ pub(crate) fn write_definition(def: &TableDef, mut to: table::Builder<'_>) {
     write_indexes(def, to.reborrow());
     let mut keys = to.init_unique_keys(def.unique_keys.len() as u32);
     (0..).zip(&def.unique_keys).for_each(|(i, key)| write_key(&key.name, &key.columns, keys.reborrow().get(i)));
+}
+
+/// The bits of `Table.required` that go with no other field.
+fn flag_bits(def: &TableDef) -> u64 {
+    let flags = [
+        (def.uses_native_types(), REQUIRES_NATIVE),
+        (def.layout.widened, REQUIRES_WIDENING),
+        (def.layout.json_by_value, REQUIRES_JSON_KEYS),
+        (def.layout.withheld, REQUIRES_WITHHOLDING),
+        (def.needs_version_5(), REQUIRES_VERSION_5),
+    ];
+    let kinds = KIND_BITS.map(|(kind, bit)| (kind == def.kind(), bit));
+    flags.into_iter().chain(kinds).filter(|(is_set, _)| *is_set).fold(0, |bits, (_, bit)| bits | bit)
 }
 
 /// The kinds that a bit of `Table.required` marks.
@@ -286,6 +298,7 @@ pub(crate) fn read_definition(from: table::Reader<'_>, partitions: u32) -> capnp
     layout.collation = Collation::named(from.get_collation()?.to_str()?);
     layout.json_by_value = from.get_required() & REQUIRES_JSON_KEYS != 0;
     layout.widened = from.get_required() & REQUIRES_WIDENING != 0;
+    layout.withheld = from.get_required() & REQUIRES_WITHHOLDING != 0;
     layout.nans_by_value = from.get_one_nan();
     if from.has_ttl() {
         layout.ttl = Some(Box::new(Ttl::read(from.get_ttl()?)?));

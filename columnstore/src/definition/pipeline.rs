@@ -176,6 +176,19 @@ impl TableDef {
     }
 }
 
+/// Whether the rows of a mirrored table may be at another position of the source than those of the mirror's other tables.
+#[must_use]
+pub fn is_withheld(def: &TableDef) -> bool {
+    def.layout.withheld
+}
+
+/// The same definition with another answer to [`is_withheld`].
+#[must_use]
+pub fn withheld(mut def: TableDef, value: bool) -> TableDef {
+    def.layout.withheld = value;
+    def
+}
+
 #[cfg(test)]
 mod tests {
     use arrow::datatypes::DataType;

@@ -142,6 +142,7 @@ impl TableDef {
         self.layout.json_by_value
             || computed.clone().any(|expression| expression.contains(" stoa:chained */"))
             || self.layout.widened
+            || self.layout.withheld
             || super::global_keys::has_global_keys(self)
             || matches!(self.kind(), super::kind::TableKind::GlobalKey | super::kind::TableKind::IngestKeys)
             || !self.row_policies().is_empty()

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use stoa_columnstore::internal::is_withheld;
 use stoa_columnstore::{MaterializedView, PipelineDef, TableDef, TableKind};
-use stoa_error::Cause;
+use stoa_error::{Cause, FailureKind};
 use stoa_plan::names::{LocalName, TableName, shown, without_tags};
 use stoa_sql::SqlError;
 
@@ -90,6 +91,15 @@ pub fn check_user_writes(store: &dyn Store, def: &TableDef) -> Result<()> {
     let Some(pipeline) = pipeline_of(store, def, true)? else { return Ok(()) };
     let (table, pipeline) = (shown(&def.name), without_tags(&pipeline.name));
     Err(Error::Sql(SqlError::new(format!("table '{table}' is read-only because it is mirrored by {pipeline}"))))
+}
+
+/// Refuses to read a table that its mirror withholds: a join with the mirror's other tables would show a state that the source never had.
+pub(crate) fn check_not_withheld(store: &dyn Store, table: &str) -> std::result::Result<(), SqlError> {
+    let Some(def) = store.table(table).filter(|def| is_withheld(def)) else { return Ok(()) };
+    let Some(pipeline) = pipeline_of(store, &def, true).map_err(Error::into_sql)? else { return Ok(()) };
+    let (table, pipeline) = (shown(&def.name), without_tags(&pipeline.name));
+    let message = format!("table '{table}' cannot be read until {pipeline} has copied it: try again after SYNC PIPELINE");
+    Err(SqlError { kind: FailureKind::Retryable, ..SqlError::new(message) })
 }
 
 /// Whether a name is that of a table in which the engine keeps the state of loads. No statement can use it.

@@ -15,6 +15,7 @@ use crate::authorization::listing::current_role;
 use crate::file_tables::{FileTables, Opened};
 use crate::information_schema::{is_streamed, streamed_table};
 use crate::lake_catalogs::scanned_table;
+use crate::names::kinds::check_not_withheld;
 use crate::names::view::View;
 use crate::plan_cache::{BindSettings, Requirement};
 use crate::{Error, existing};
@@ -256,6 +257,8 @@ impl Catalog for WithFiles<'_> {
         if !self.has_policies || !self.is_stored(table) {
             return Ok(None);
         }
+        // The binder asks this for every table that a statement reads, also through views.
+        check_not_withheld(self.view.store, table)?;
         if !self.view.store.deployment().has_accounts() {
             // The plan stays in the cache when the first users are created.
             if let Some(def) = self.view.store.table(table).filter(|def| !def.row_policies().is_empty()) {

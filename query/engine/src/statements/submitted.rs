@@ -10,6 +10,7 @@ use super::Queries;
 use crate::authorization::account::Account;
 use crate::authorization::row_policies;
 use crate::authorization::statements::auth_of;
+use crate::names::kinds::check_not_withheld;
 use crate::store::existing;
 use crate::{Error, Result};
 
@@ -45,6 +46,7 @@ impl Queries {
             self.store().deployment().check_read(&scan.table)?;
         }
         let def = existing(self.store(), &scan.table)?;
+        check_not_withheld(self.store(), &scan.table)?;
         // A key table has the keys of all rows of its table.
         if def.kind() == TableKind::GlobalKey && !row_policies::bypasses(self.store()) {
             return Err(Error::Denied("permission denied: reading a key table requires the CLUSTER privilege".into()));

@@ -2,9 +2,11 @@
 //!
 //! In the first copy each table commits on its own, so a crash repeats only one. Later, one transaction replaces the rows and advances the
 //! other tables to the snapshot. A table with a new definition is filled under a hidden name, and takes its place right after that commit.
+//! Rows and definitions cannot commit together, so the old table is withheld from queries from before that commit until it is replaced.
 
 use std::sync::Arc;
 
+use stoa_columnstore::internal::is_withheld;
 use stoa_columnstore::{RowNames, TableDef};
 use stoa_ingest::internal::mirror::{Described, Snapshot, TextRows};
 
@@ -16,7 +18,7 @@ use crate::ddl::schema::SchemaTransaction;
 use crate::pipelines::now;
 use crate::pipelines::state::{Change, MirroredTable, State, TableCopy};
 use crate::session::pipelines::write::insert;
-use crate::{Error, Result, Transaction, existing};
+use crate::{Error, Result, Store, Transaction, existing};
 
 /// Small enough to stay in the processor's caches while it is decoded.
 const CHUNK_BYTES: usize = 1 << 20;
@@ -59,24 +61,37 @@ pub(super) fn run(attempt: &mut Attempt<'_>) -> Result<()> {
         let name = def.as_ref().map_or_else(|| Ok(table.name.clone()), stage)?;
         jobs.push(Job { source, def: existing(writes.store(), &name)?, is_staged: def.is_some() });
     }
-    let mut swapped = vec![];
+    let mut pending = vec![];
     if attempt.runner.state.totals.is_consistent {
-        if !attempt.admitted(|attempt| copy_together(attempt, snapshot, &jobs, &mut swapped))? {
+        let withhold = &mut || withhold_replaced(writes.store(), &mut schema, &jobs);
+        if !attempt.admitted(|attempt| copy_together(attempt, snapshot, &jobs, &mut pending, withhold))? {
             return Ok(());
         }
     } else {
         for job in &jobs {
             attempt.admitted(|attempt| {
                 let (mut transaction, mut change) = (attempt.begin()?, attempt.runner.state.change());
-                job.copy(attempt, &mut *snapshot, &mut *transaction, &mut change, &mut swapped)?;
+                job.copy(attempt, &mut *snapshot, &mut *transaction, &mut change, &mut pending)?;
                 attempt.commit(Some(transaction), change)
             })?;
         }
     }
     schema.commit()?;
     let mut change = attempt.runner.state.change();
-    swapped.into_iter().for_each(|table| change.put_table(table));
+    for table in pending {
+        tables::alter_withheld(&writes, &table.source.name, false, attempt.cancel)?;
+        change.put_table(table);
+    }
     if change.is_empty() { Ok(()) } else { attempt.commit(None, change) }
+}
+
+/// Withholds the tables that staged ones replace, since they are about to fall behind the others.
+fn withhold_replaced(store: &dyn Store, schema: &mut SchemaTransaction<'_>, jobs: &[Job]) -> Result<()> {
+    for job in jobs.iter().filter(|job| job.is_staged) {
+        let old = tables::set_withheld(store, &job.source.table.name, true)?;
+        schema.publish_as(TableDef::clone(&*existing(store, &job.def.name)?), &old);
+    }
+    Ok(())
 }
 
 /// Without a log, tables of an earlier snapshot cannot catch up with this one.
@@ -111,10 +126,11 @@ fn copy_together(
     attempt: &mut Attempt<'_>,
     mut snapshot: Box<dyn Snapshot>,
     jobs: &[Job],
-    swapped: &mut Vec<MirroredTable>,
+    pending: &mut Vec<MirroredTable>,
+    before_commit: &mut dyn FnMut() -> Result<()>,
 ) -> Result<bool> {
     let (mut transaction, mut change, position) = (attempt.begin()?, attempt.runner.state.change(), snapshot.position());
-    jobs.iter().try_for_each(|job| job.copy(attempt, &mut *snapshot, &mut *transaction, &mut change, swapped))?;
+    jobs.iter().try_for_each(|job| job.copy(attempt, &mut *snapshot, &mut *transaction, &mut change, pending))?;
     drop(snapshot);
     let mut batch = Batch::of(transaction);
     if log_range(&attempt.runner.state).is_some() {
@@ -127,18 +143,19 @@ fn copy_together(
         return attempt.schedule_copy(&name).map(|()| false);
     }
     batch.record(position, &mut change);
+    before_commit()?;
     attempt.commit(batch.transaction, change).map(|()| true)
 }
 
 impl Job {
-    /// Replaces the rows of the table. Its new state goes to the change, or to `swapped` if it is staged.
+    /// Replaces the rows of the table. Its new state goes to the change, or to `pending` if queries cannot read it until its definition changes.
     fn copy(
         &self,
         attempt: &Attempt<'_>,
         snapshot: &mut dyn Snapshot,
         transaction: &mut dyn Transaction,
         change: &mut Change,
-        swapped: &mut Vec<MirroredTable>,
+        pending: &mut Vec<MirroredTable>,
     ) -> Result<()> {
         let (writes, source, position) = (&attempt.mirror.writes, &self.source.table, snapshot.position());
         let writer = TableWriter::new(attempt, source, self.def.clone())?;
@@ -166,8 +183,8 @@ impl Job {
         change.totals.rows += rows;
         let table =
             MirroredTable { source: source.clone(), copy: Some(TableCopy { position, rows, time: now() }), is_missing: false };
-        if self.is_staged {
-            swapped.push(table);
+        if self.is_staged || is_withheld(&self.def) {
+            pending.push(table);
         } else {
             change.put_table(table);
         }

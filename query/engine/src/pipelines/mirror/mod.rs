@@ -10,6 +10,7 @@ mod follower;
 mod review;
 pub(crate) mod statements;
 mod tables;
+mod watchdog;
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -17,7 +18,7 @@ use std::time::{Duration, Instant};
 use follower::{Batch, Follower, Until};
 use review::Review;
 use stoa_exec::CancelToken;
-use stoa_ingest::internal::mirror::{ChangeSource, Described, LogCursor, LogRange, Settings, SlotStatus, SourceTable, connect};
+use stoa_ingest::internal::mirror::{ChangeSource, Described, LogCursor, LogRange, Settings, SlotStatus, connect};
 
 use super::planner::Mode;
 use super::runner::{Runner, Step, warning};
@@ -72,22 +73,13 @@ fn publish(runner: &Runner, slot: Option<(SlotStatus, u64)>) {
     });
 }
 
-/// The source cannot update a published table that has lost its replica identity.
-fn fit_tables(found: &[Described]) -> Vec<&SourceTable> {
-    found.iter().filter(|found| found.problem.is_none()).map(|found| &found.table).collect()
-}
-
 /// Reports how much of its log the source retains for a stopped mirror, and keeps its publication harmless.
 pub(super) fn survey(runner: &Runner, cancel: &CancelToken) -> Result<()> {
     publish(runner, None);
     if let Some(cursor) = runner.state.totals.log.as_ref().filter(|_| !runner.pipeline.stored().is_restored_mirror()) {
         let mut source = open(&settings(&runner.writes, &runner.pipeline)?, cancel)?;
         publish(runner, source.slot_status()?.map(|slot| (slot, cursor.position)));
-        let mut published = source.describe()?;
-        published.retain(|found| !found.table.publication.is_empty());
-        if published.iter().any(|found| found.problem.is_some()) {
-            source.publish(&fit_tables(&published))?;
-        }
+        watchdog::unpublish_unfit(&mut *source)?;
     }
     Ok(())
 }
@@ -195,7 +187,7 @@ impl Attempt<'_> {
         let timeout = if self.mirror.goal.is_some() { Duration::from_millis(50) } else { Duration::ZERO };
         let is_poll_due = self.mirror.polled.is_none_or(|(time, _)| time.elapsed() >= POLL_INTERVAL);
         let is_current = match following.follower.wait(timeout)? || is_poll_due {
-            true => self.admitted(|attempt| attempt.follow(&mut following, is_poll_due))?,
+            true => self.watched(|attempt| attempt.admitted(|attempt| attempt.follow(&mut following, is_poll_due)))?,
             false => true,
         };
         if is_poll_due {
@@ -210,6 +202,12 @@ impl Attempt<'_> {
             !is_current || self.mirror.goal.is_some_and(|goal| position < goal || is_copying(&self.runner.state));
         self.mirror.following = is_current.then_some(following);
         Ok(())
+    }
+
+    /// See [`watchdog::during`].
+    fn watched<T>(&mut self, work: impl FnOnce(&mut Self) -> T) -> T {
+        let settings = self.mirror.settings.clone();
+        watchdog::during(&settings, || work(self))
     }
 
     /// Runs what writes to the tables, within the limits of the resource pool and of LOCK TABLES.
@@ -321,8 +319,14 @@ impl Attempt<'_> {
             change.totals.log = Some(self.open_slot()?);
         }
         if !change.is_empty() || change.totals.log != self.runner.state.totals.log {
+            tables::withhold_adopted(self.runner, &self.mirror.writes, &review.tables, self.cancel)?;
             self.commit(None, change)?;
         }
+        self.watched(|attempt| attempt.prepare_tables(&review, digest))
+    }
+
+    /// The part of [`Attempt::reconcile`] that follows the publication and the slot.
+    fn prepare_tables(&mut self, review: &Review, digest: String) -> Result<()> {
         if !review.released.is_empty() {
             return tables::release(self.runner, &review.released, self.cancel);
         }
@@ -345,7 +349,7 @@ impl Attempt<'_> {
         loop {
             let digest = source.digest(&[])?;
             let found = source.describe()?;
-            if !settings.streams || !source.publish(&fit_tables(&found))? {
+            if !settings.streams || !source.publish(&watchdog::fit_tables(&found))? {
                 return Ok((found, digest));
             }
         }

@@ -70,7 +70,7 @@ pub(crate) fn create(writes: &Writes, draft: &Pipeline, cancel: &CancelToken) ->
         Review::of(writes.store(), &pipeline, state, &settings, &found).record(state, change);
         Ok(())
     })?;
-    sources.iter().try_for_each(|source| tables::create(&session, source, cancel))?;
+    sources.iter().try_for_each(|source| tables::create(&session, source, false, cancel))?;
     found.iter().flat_map(|found| &found.notices).for_each(|notice| writes.cx().diagnostics.warn(notice.clone()));
     Ok(())
 }

@@ -4,7 +4,8 @@
 
 use std::sync::Arc;
 
-use stoa_columnstore::{AlterTable, PipelineDef, TableDef, TableState};
+use stoa_columnstore::internal::{is_withheld, withheld};
+use stoa_columnstore::{AlterTable, PipelineDef, SchemaChange, TableDef, TableState};
 use stoa_exec::CancelToken;
 use stoa_ingest::internal::mirror::{Presence, RowDecoder, SourceColumn, SourceTable, TextRows};
 use stoa_plan::names::{TableName, has_reserved_character, without_tags};
@@ -16,10 +17,12 @@ use crate::ddl::schema::SchemaTransaction;
 use crate::ddl::{alter, create};
 use crate::names::kinds::{Operation, pipeline_of};
 use crate::names::same_name;
+use crate::names::temporary::unique_number;
 use crate::pipelines::Pipeline;
 use crate::pipelines::runner::Runner;
+use crate::pipelines::state::MirroredTable;
 use crate::writes::Writes;
-use crate::{Error, Result, existing};
+use crate::{Error, Result, Store, existing};
 
 /// A session that can change the catalog, and that stores lists and intervals as such whatever the defaults are.
 pub(super) fn ddl_session(writes: &Writes, cancel: &CancelToken) -> Result<Writes> {
@@ -156,17 +159,56 @@ pub(super) fn release(runner: &mut Runner, released: &[String], cancel: &CancelT
     Pipeline::find(writes.store(), &runner.pipeline.name).map(|pipeline| runner.pipeline = pipeline)
 }
 
-/// Creates the table unless it exists.
-pub(super) fn create(writes: &Writes, source: &SourceTable, cancel: &CancelToken) -> Result<()> {
-    create::create_table(writes, &CreateTable { if_not_exists: true, ..create_statement(source)? }, cancel).map(drop)
+/// Creates the table unless it exists. A `late` one joins tables that already show a state of the source.
+pub(super) fn create(writes: &Writes, source: &SourceTable, late: bool, cancel: &CancelToken) -> Result<()> {
+    let _name = SchemaTransaction::begin(writes.store(), &[&source.name], cancel)?;
+    if writes.store().table(&source.name).is_some() {
+        return Ok(());
+    }
+    writes.store().create_table(withheld(create::checked_definition(writes, &create_statement(source)?, &mut vec![])?, late))
+}
+
+/// Withholds a table from queries, or gives it back, and returns its definition. The caller holds its name. The new revision stops the
+/// statements that were planned earlier.
+pub(super) fn set_withheld(store: &dyn Store, name: &str, value: bool) -> Result<Arc<TableDef>> {
+    let table = existing(store, name)?;
+    if is_withheld(&table) == value {
+        return Ok(table);
+    }
+    let def = withheld(TableDef::clone(&table).identified(unique_number()), value);
+    store.commit_schema(vec![SchemaChange::Alter { table: table.table_version(), def }])?;
+    existing(store, name)
+}
+
+/// As [`set_withheld`], and takes the name. The table need not exist.
+pub(super) fn alter_withheld(writes: &Writes, name: &str, value: bool, cancel: &CancelToken) -> Result<()> {
+    if writes.store().table(name).is_none_or(|def| is_withheld(&def) == value) {
+        return Ok(());
+    }
+    let session = ddl_session(writes, cancel)?;
+    let _name = SchemaTransaction::begin(session.store(), &[name], cancel)?;
+    set_withheld(session.store(), name, value).map(drop)
+}
+
+/// Withholds the existing tables that join a consistent mirror, or come back to it, before `next` becomes its state.
+pub(super) fn withhold_adopted(runner: &Runner, writes: &Writes, next: &[MirroredTable], cancel: &CancelToken) -> Result<()> {
+    let was_absent = |name: &String| runner.state.tables.get(name).is_none_or(|old| old.is_missing);
+    let mut adopted =
+        next.iter().filter(|new| runner.state.totals.is_consistent && !new.is_missing && was_absent(&new.source.name));
+    adopted.try_for_each(|new| alter_withheld(writes, &new.source.name, true, cancel))
 }
 
 /// Creates the tables that await their first copy, and adds and drops the columns of those that need no copy for it.
 pub(super) fn follow_all(runner: &Runner, writes: &Writes, nulls_invalid: bool, cancel: &CancelToken) -> Result<()> {
-    for table in runner.state.tables.values().filter(|table| !table.is_missing) {
+    for table in runner.state.tables.values() {
         let source = &table.source;
+        if table.is_missing {
+            // No copy will give it back.
+            alter_withheld(writes, &source.name, false, cancel)?;
+            continue;
+        }
         if table.copy.is_none() && writes.store().table(&source.name).is_none() {
-            create(&ddl_session(writes, cancel)?, source, cancel)?;
+            create(&ddl_session(writes, cancel)?, source, runner.state.totals.is_consistent, cancel)?;
         }
         let def = existing(writes.store(), &source.name)?;
         let has_columns =
@@ -235,7 +277,7 @@ pub(super) fn redefined(writes: &Writes, old: &SourceTable, new: &SourceTable, c
 
 /// Applies clauses to a table without its keys, whose columns could not change otherwise.
 fn rekeyed(writes: &Writes, table: &Arc<TableDef>, new: &SourceTable, clauses: &[String]) -> Result<TableDef> {
-    let mut def = TableDef::clone(table);
+    let mut def = withheld(TableDef::clone(table), false);
     if !def.unique_keys.is_empty() {
         def = drafted(writes, &def, "DROP PRIMARY KEY")?;
     }
@@ -248,7 +290,7 @@ fn rekeyed(writes: &Writes, table: &Arc<TableDef>, new: &SourceTable, clauses: &
         def = drafted(writes, &def, &format!("ADD PRIMARY KEY ({})", list(&new.key)))?;
     }
     for (clause, key) in [("SHARD KEY", &table.shard_key), ("SORT KEY", &table.sort_key)] {
-        // A key that no longer fits gives way to the default.
+        // A key that does not fit the new columns gives way to the default.
         if !key.is_empty() && has_key_of(table, new) {
             def = drafted(writes, &def, &format!("{clause} ({})", list(&names(table, key)))).unwrap_or(def);
         }

@@ -92,7 +92,7 @@ pub(crate) struct MirroredTable {
     pub source: SourceTable,
     /// The last copy. `None` if one is due.
     pub copy: Option<TableCopy>,
-    /// The source no longer has it.
+    /// It does not exist in the source, or is not published there.
     pub is_missing: bool,
 }
 
