@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use memchr::{memchr_iter, memrchr, memrchr2_iter};
+use stoa_error::Cause;
 
 use super::ranges::no_boundary;
 use super::records::Records;
@@ -59,7 +60,7 @@ pub(crate) fn read<S: Sink>(
     let Cutter { input, begun, quote, newline, continues } = cutter;
     let blocks = Blocks::new(begun, input, BLOCK, move |text: &[u8]| Some((end_of_records(text, quote, newline), ())));
     let (layout, mut reader) =
-        (Arc::new(layout), Taken { path, line, rows: 0, carried: blocks.carry(MAX_RECORD), last_bracket: None });
+        (Arc::new(layout), Taken { path, line, rows: 0, carried: blocks.carry(MAX_RECORD), last_bracket: None, last_byte: None });
     let decoder = |_| {
         let (layout, mut records) = (layout.clone(), Records::default());
         move |block: &Block<()>| layout.parse(&block.text, block.is_last && !continues, &mut records)
@@ -74,8 +75,8 @@ pub(crate) fn read<S: Sink>(
         };
         let (over, last) = (block.is_last && !continues, block.is_last);
         reader.take(block, over, parsed, &layout, sink)?;
-        if over && reader.last_bracket == Some(b'[') && !layout.tolerant {
-            return Err(Error::content(path, format!("line {}: {UNCLOSED_ARRAY}", reader.line)).into());
+        if over {
+            reader.check_closed(&layout, sink)?;
         }
         if last {
             return if over || reader.carried.is_empty() { Ok(()) } else { Err(Error::file(path)(no_boundary()).into()) };
@@ -92,6 +93,8 @@ struct Taken<'a> {
     rows: u64,
     carried: Carry,
     last_bracket: Option<u8>,
+    /// Apart from white space.
+    last_byte: Option<u8>,
 }
 
 impl Taken<'_> {
@@ -120,6 +123,16 @@ impl Taken<'_> {
             return Err(self.too_long(&format!("has more than {MAX_RECORD} bytes")).into());
         }
         Ok(())
+    }
+
+    /// A JSON array that ends without its bracket was cut off. Where bad rows are skipped, that counts as one.
+    fn check_closed<S: Sink>(&self, layout: &Layout, sink: &mut S) -> std::result::Result<(), S::Error> {
+        // A malformed last record takes the bracket with it.
+        if self.last_bracket != Some(b'[') || (layout.tolerant && self.last_byte == Some(b']')) {
+            return Ok(());
+        }
+        let bad = BadRow { line: self.line, column: None, what: UNCLOSED_ARRAY.into(), cause: Cause::Other, text: String::new() };
+        if layout.tolerant { sink.bad_row(self.path, &bad) } else { Err(Error::content(self.path, bad.message("")).into()) }
     }
 
     fn too_long(&self, what: &str) -> Error {
@@ -152,6 +165,7 @@ impl Taken<'_> {
         }
         self.line += parsed.line.max(1) - 1;
         self.last_bracket = parsed.last_bracket.or(self.last_bracket);
+        self.last_byte = text.trim_ascii_end().last().copied().or(self.last_byte);
         Ok(())
     }
 
