@@ -106,6 +106,30 @@ def test_files_of_another_user(start):
     eventually(lambda: ids(stoa), [1, 2, 3, 4], timeout=120)
 
 
+@pytest.mark.skipif(os.geteuid() != 0 or not shutil.which("setpriv"), reason="needs root, to make folders of another user")
+@pytest.mark.parametrize("mode", [0o700, 0o744])
+def test_an_unreadable_subfolder_waits_while_the_others_load(start, mode):
+    stoa = start()
+    node, folder = stoa.nodes[0], stoa.files / "closed"
+    node.command = ["setpriv", "--bounding-set=-dac_override,-dac_read_search", *node.command]
+    node.restart()
+    stoa.sql("CREATE TABLE t (id INT)")
+    stoa.sql(f"CREATE PIPELINE p AS LOAD DATA FS '{stoa.files}' INTO TABLE t")
+    folder.mkdir()
+    (folder / "loaded").write_text("1\n")
+    stoa.sql(FOREGROUND)
+    (folder / "later").write_text("2\n")
+    os.chown(folder, 12345, 12345)
+    os.chmod(folder, mode)
+    (stoa.files / "loaded").write_text("1\n")
+    assert "Permission denied" in stoa.error(FOREGROUND)
+    assert (ids(stoa), errors(stoa)) == ([1, 1], [("Source", "NO")])
+    assert "Permission denied" in stoa.error("ALTER PIPELINE p SET OFFSETS LATEST")
+    os.chmod(folder, 0o755)
+    stoa.sql(FOREGROUND)
+    assert ids(stoa) == [1, 1, 2]
+
+
 def test_an_ordered_listing_looks_back_a_little(start):
     stoa = start()
     create(stoa, '{"listing": "ordered"}')

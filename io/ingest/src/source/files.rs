@@ -10,7 +10,7 @@ use stoa_files::{Cancel, RemoteFile};
 
 use super::folder::Folder;
 use super::tracking::fingerprint::{EDGE_BYTES, Summed, edges, has_edges};
-use super::tracking::{FilePolicy, Found, Writers};
+use super::tracking::{FilePolicy, Found, Unlisted, Writers};
 use super::{SourceAccess, settings};
 use crate::internal::FileSlice;
 use crate::position::{FilePosition, Fingerprint, Resume, Stop};
@@ -129,10 +129,17 @@ impl FileSource {
     /// As [`FileSource::list`] for the names after one, including empty files.
     #[doc(hidden)]
     pub fn find(&self, after: &str, cancel: &Cancel) -> Result<Vec<Found>> {
-        let mut files = match &self.location {
+        let (files, unlisted) = self.find_readable(after, cancel)?;
+        unlisted.into_iter().next().map_or(Ok(files), |unlisted| Err(unlisted.error))
+    }
+
+    /// As [`FileSource::find`], but returns the subfolders that may not be read instead of failing.
+    #[doc(hidden)]
+    pub fn find_readable(&self, after: &str, cancel: &Cancel) -> Result<(Vec<Found>, Vec<Unlisted>)> {
+        let (mut files, unlisted) = match &self.location {
             Location::Folder(folder) => folder.list(after, cancel)?,
             #[cfg(feature = "remote")]
-            Location::S3(objects) => objects.list(after, cancel)?,
+            Location::S3(objects) => (objects.list(after, cancel)?, vec![]),
         };
         if !self.suffixes.is_empty() {
             files.retain(|listed| self.suffixes.iter().any(|suffix| listed.file.name.ends_with(suffix.as_str())));
@@ -141,7 +148,7 @@ impl FileSource {
         files.sort_unstable_by(|a, b| a.file.name.cmp(&b.file.name));
         // A file that is replaced during the listing can appear twice.
         files.dedup_by(|a, b| a.file.name == b.file.name);
-        Ok(files)
+        Ok((files, unlisted))
     }
 
     /// The files of a local folder of the source whose names pass a test, whether or not the source selects them.

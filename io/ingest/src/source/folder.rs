@@ -12,7 +12,7 @@ use stoa_files::internal::refuse_lake_files;
 
 use super::files::{OpenFile, changed, check_cancel};
 use super::pattern::{PathPattern, Positions, WILDCARDS, is_visible};
-use super::tracking::{FileId, Found, Writers};
+use super::tracking::{FileId, Found, Unlisted, Writers};
 use super::{SourceAccess, settings};
 use crate::{Error, FileVersion, Result, SourceSpec};
 
@@ -64,8 +64,8 @@ impl Folder {
         }
     }
 
-    pub fn list(&self, after: &str, cancel: &Cancel) -> Result<Vec<Found>> {
-        let mut listing = Listing { after, ..Listing::default() };
+    pub fn list(&self, after: &str, cancel: &Cancel) -> Result<(Vec<Found>, Vec<Unlisted>)> {
+        let (mut listing, mut unlisted) = (Listing { after, ..Listing::default() }, vec![]);
         match self.probe()? {
             // A misspelled or unmounted folder must not look like an idle one.
             None => return Err(Error::Unavailable(format!("'{}' does not exist", self.root.display()))),
@@ -73,7 +73,15 @@ impl Folder {
             Some(root) => listing.files.push(found(self.root.clone(), &root)?),
         }
         while let Some((folder, positions)) = listing.pending.pop() {
-            for entry in existing(&folder, fs::read_dir(&folder))?.into_iter().flatten() {
+            // The dot also requires the permission to enter it.
+            let entries = match existing(&folder, fs::read_dir(folder.join("."))) {
+                Err(error @ Error::Denied(_)) if folder != self.root => {
+                    unlisted.push(Unlisted { folder, error });
+                    continue;
+                }
+                entries => entries?,
+            };
+            for entry in entries.into_iter().flatten() {
                 check_cancel(cancel)?;
                 let Some(entry) = existing(&folder, entry)? else { break };
                 self.visit(&entry, &positions, &mut listing)?;
@@ -82,7 +90,7 @@ impl Folder {
         // As in COPY, a file of such a table can be read by name.
         let paths = listing.files.iter().map(|found| PathBuf::from(&found.file.name)).filter(|path| *path != self.root);
         refuse_lake_files(&Vec::from_iter(paths)).map_err(|error| Error::Invalid(error.to_string()))?;
-        Ok(without_aliases(listing.files))
+        Ok((without_aliases(listing.files), unlisted))
     }
 
     /// Implements [`super::FileSource::find_beside`].

@@ -4,6 +4,7 @@ pub(super) mod fingerprint;
 mod probe;
 mod writers;
 
+use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 pub use probe::Probe;
@@ -23,6 +24,23 @@ pub struct Found {
     pub modified: SystemTime,
     /// When it was last written, renamed or linked.
     pub touched: SystemTime,
+}
+
+/// A subfolder that a listing lacks, because the process may not read it.
+#[derive(Clone, Debug)]
+pub struct Unlisted {
+    /// Its path.
+    pub folder: PathBuf,
+    /// The refusal.
+    pub error: crate::Error,
+}
+
+impl Unlisted {
+    /// Whether a file of this name would be in it.
+    #[must_use]
+    pub fn contains(&self, name: &str) -> bool {
+        Path::new(name).starts_with(&self.folder)
+    }
 }
 
 /// Tells a file from others with the same name or contents. It omits the device number, which can change at a reboot.

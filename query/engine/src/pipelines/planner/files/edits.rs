@@ -9,7 +9,12 @@ use crate::pipelines::state::{Change, FileState, KnownFile};
 
 /// Lists all files. The listing follows the snapshot, so it cannot lack a file that has just been loaded.
 fn follow(cx: &Context<'_>, change: &mut Change) -> Result<Survey> {
-    survey(cx, &mut Verdicts::new()).inspect(|survey| survey.updates.add_to(change))
+    let survey = survey(cx, &mut Verdicts::new())?;
+    if let Some(unlisted) = survey.unlisted.first() {
+        return Err(unlisted.error.clone());
+    }
+    survey.updates.add_to(change);
+    Ok(survey)
 }
 
 /// Skips the unread bytes of the files whose names pass a test. Returns whether such a file is listed or known.
@@ -44,7 +49,7 @@ pub(crate) fn forget_orphans(cx: &Context<'_>, change: &mut Change) -> Result<()
 
 /// Forgets the files that pass a test, and returns the listing.
 fn forget(cx: &Context<'_>, test: &dyn Fn(&KnownFile) -> bool, change: &mut Change) -> Result<Vec<Found>> {
-    let Survey { listing, unread, updates } = follow(cx, change)?;
+    let Survey { listing, unread, updates, .. } = follow(cx, change)?;
     // The row of a replaced file is what keeps its replacement from being loaded.
     let replaced = unread.into_iter().filter(|unread| unread.is_new && unread.known.state == FileState::Changed);
     let mut rows = cx.state.files.clone();

@@ -11,7 +11,9 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::path::Path;
 
-use stoa_ingest::internal::{FileId, FilePosition, Fingerprint, Found, Probe, RecordPosition, Resume, State as Decoding};
+use stoa_ingest::internal::{
+    FileId, FilePosition, Fingerprint, Found, Probe, RecordPosition, Resume, State as Decoding, Unlisted,
+};
 use stoa_ingest::{Error, Result};
 
 use super::Context;
@@ -57,6 +59,8 @@ impl Updates {
 pub(super) struct Survey {
     /// By name.
     pub listing: Vec<Found>,
+    /// The known files in these keep their state.
+    pub unlisted: Vec<Unlisted>,
     pub unread: Vec<Unread>,
     pub updates: Updates,
 }
@@ -68,7 +72,7 @@ pub(super) type Verdicts = HashMap<String, (Found, Fingerprint, Option<bool>)>;
 pub(super) fn survey(cx: &Context<'_>, verdicts: &mut Verdicts) -> Result<Survey> {
     let mut missed = BTreeSet::new();
     for attempt in 1..=MAX_LISTINGS {
-        let mut matcher = Matcher::new(cx, cx.source.find(cx.after, cx.cancel)?, verdicts);
+        let mut matcher = Matcher::new(cx, cx.source.find_readable(cx.after, cx.cancel)?, verdicts);
         match matcher.run() {
             Err(Error::Changed(_)) => continue,
             result => result?,
@@ -129,7 +133,7 @@ struct Matcher<'a, 'v> {
 
 impl<'a, 'v> Matcher<'a, 'v> {
     /// Pairs the files that have not changed.
-    fn new(cx: &'a Context<'a>, listing: Vec<Found>, verdicts: &'v mut Verdicts) -> Self {
+    fn new(cx: &'a Context<'a>, (listing, unlisted): (Vec<Found>, Vec<Unlisted>), verdicts: &'v mut Verdicts) -> Self {
         let (mut stored, mut displaced) = (cx.state.files_after(cx.after).peekable(), vec![]);
         let (mut unmatched, mut unread) = (vec![], vec![]);
         for found in &listing {
@@ -147,7 +151,7 @@ impl<'a, 'v> Matcher<'a, 'v> {
         let displaced = displaced.into_iter().chain(stored).filter(|known| !unmatched.is_empty() || !known.is_gone());
         let displaced = displaced.map(|known| (known.file.name.as_str(), known)).collect();
         verdicts.retain(|name, _| unmatched.binary_search_by(|(found, _)| found.file.name.cmp(name)).is_ok());
-        let out = Survey { listing, unread, updates: Updates::default() };
+        let out = Survey { listing, unlisted, unread, updates: Updates::default() };
         Matcher { cx, displaced, truncated: BTreeMap::new(), unmatched, generations: Generations::default(), verdicts, out }
     }
 
@@ -155,9 +159,10 @@ impl<'a, 'v> Matcher<'a, 'v> {
         self.out.listing.get(self.out.listing.binary_search_by(|found| found.file.name.as_str().cmp(name)).ok()?)
     }
 
-    /// The displaced files that were there at the last poll.
+    /// The displaced files that were there at the last poll, and would be listed if they still were.
     fn missing(&self) -> impl Iterator<Item = &'a KnownFile> {
-        self.displaced.values().copied().filter(|known| !known.is_gone())
+        let is_hidden = |known: &KnownFile| self.out.unlisted.iter().any(|folder| folder.contains(&known.file.name));
+        self.displaced.values().copied().filter(move |known| !known.is_gone() && !is_hidden(known))
     }
 
     fn run(&mut self) -> Result<()> {

@@ -17,7 +17,7 @@ use std::time::{Duration, Instant, SystemTime};
 use identity::{Survey, Unread, Updates, Verdicts};
 use readiness::{Assessor, Pending, Readable};
 use stoa_files::Cancel;
-use stoa_ingest::internal::{FileSlice, Found, OnReplace, Probe, Slice, SliceProgress};
+use stoa_ingest::internal::{FileSlice, Found, OnReplace, Probe, Slice, SliceProgress, Unlisted};
 use stoa_ingest::source::{FileSource, FolderEvents, FolderWatch};
 use stoa_ingest::{Error, Result};
 use stoa_plan::pipeline::RecordFormat;
@@ -96,6 +96,7 @@ pub(crate) struct FileBacklog {
     listing_start: Option<(ListingStart, bool)>,
     stops_on_replace: bool,
     unreadable: Unreadable,
+    unlisted: Vec<Unlisted>,
     verdicts: Verdicts,
     watch: FolderWatch,
     /// In the foreground, the time of the first listing, and those of its files that were not read yet.
@@ -117,6 +118,7 @@ impl FileBacklog {
             listing_start: None,
             stops_on_replace: false,
             unreadable: Unreadable::default(),
+            unlisted: vec![],
             verdicts: Verdicts::new(),
             watch: FolderWatch::default(),
             run: None,
@@ -145,7 +147,8 @@ impl FileBacklog {
         {
             cx.after = &start.after;
         }
-        let Survey { listing, unread, updates } = identity::survey(&cx, &mut self.verdicts)?;
+        let Survey { listing, unlisted, unread, updates } = identity::survey(&cx, &mut self.verdicts)?;
+        self.unlisted = unlisted;
         let pause = (began.elapsed() * LISTING_PAUSE).min(MAX_LISTING_PAUSE);
         (self.listed_at, self.updates, self.stops_on_replace) = (began, updates, policy.on_replace == OnReplace::Stop);
         self.follow_run(&unread);
@@ -166,7 +169,8 @@ impl FileBacklog {
         if self.mode == Mode::Foreground {
             self.run.get_or_insert_with(|| (began, self.pending.keys().cloned().collect()));
         }
-        self.listing_start = policy.is_ordered.then(|| self.later_start(&cx, &listing)).flatten();
+        // An ordered listing would never return to a folder that it has passed.
+        self.listing_start = (policy.is_ordered && self.unlisted.is_empty()).then(|| self.later_start(&cx, &listing)).flatten();
         self.reuse_until = Instant::now() + pause;
         Ok(())
     }
@@ -185,13 +189,14 @@ impl FileBacklog {
         let is_missing = |old: &&Pending| {
             old.is_new
                 && old.known.track().presence == Presence::Listed
+                && !self.unlisted.iter().any(|folder| folder.contains(old.name()))
                 && !at(old.name()).is_ok_and(|at| listing[at].id == old.found.id)
         };
         let mut missing = Vec::from_iter(before.values().filter(is_missing).map(|old| &old.known));
         if self.mode == Mode::Inspect || !identity::retain_lost(&mut missing, listing) {
             return Ok(());
         }
-        identity::retain_lost(&mut missing, &cx.source.find(cx.after, cx.cancel)?);
+        identity::retain_lost(&mut missing, &cx.source.find_readable(cx.after, cx.cancel)?.0);
         self.vanished.extend(missing.iter().map(|old| identity::vanished(&old.file.name, old.file.size)));
         Ok(())
     }
@@ -261,9 +266,9 @@ impl FileBacklog {
         self.pending.values().filter(is_incomplete).map(Pending::name).filter(|name| !self.unreadable.contains(name))
     }
 
-    /// The errors of the files that are set aside.
+    /// The errors of the files and folders that are set aside.
     pub fn unreadable(&self) -> impl Iterator<Item = &Error> {
-        self.unreadable.errors()
+        self.unreadable.errors().chain(self.unlisted.iter().map(|folder| &folder.error))
     }
 
     /// A foreground run lets all its files settle first, so that it loads them in name order.
@@ -287,6 +292,9 @@ impl FileBacklog {
         self.updates.add_to(change);
         self.vanished.iter().for_each(|warning| change.add_error(warning.clone()));
         self.unreadable.report(change);
+        self.unlisted
+            .iter()
+            .for_each(|folder| change.add_notice(&format!("{}; its files load once it can be read", folder.error)));
         if let Some((start, is_far)) = &self.listing_start {
             (change.totals.listing, change.moves_listing) = (Some(start.clone()), *is_far);
         }
