@@ -204,7 +204,7 @@ impl Catalog for View<'_> {
 
 impl StatisticsSource for View<'_> {
     fn table(&self, name: &str) -> Option<TableStatistics> {
-        self.store.statistics(name)
+        StoreStatistics(self.store).table(name)
     }
 
     fn materialized_views(&self, table: &str) -> Vec<ViewInfo> {

@@ -10,6 +10,7 @@ use stoa_plan::{Node, Query, Scan, StatisticsSource, SubplanKind, stack};
 
 use super::Queries;
 use super::sampling::Sampler;
+use crate::authorization::row_policies::is_restricted;
 use crate::plan_cache::Adaptable;
 
 /// Keeps a bound query if it has a join and can start again.
@@ -24,6 +25,8 @@ pub(super) fn prepare(queries: &Queries, bound: &Query) -> Option<Adaptable> {
     let rows = |scan: &Scan| match files.opened(&scan.table) {
         // Rows that a client or a system table gives may be readable only once.
         _ if files.scanned(&scan.table).is_some() => None,
+        // The counts of operators can include hidden rows.
+        None if is_restricted(queries.store(), &scan.table) => None,
         Some(_) => StatisticsSource::table(&view, &scan.table).map(|table| table.rows),
         None => (!scan.is_external()).then(|| queries.store().row_count(&scan.table).unwrap_or(0)),
     };

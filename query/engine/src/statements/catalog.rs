@@ -12,6 +12,7 @@ use super::Queries;
 use super::sampling::Sampler;
 use crate::authorization::Authorizer;
 use crate::authorization::listing::current_role;
+use crate::authorization::row_policies::is_restricted;
 use crate::file_tables::{FileTables, Opened};
 use crate::information_schema::{is_streamed, streamed_table};
 use crate::lake_catalogs::scanned_table;
@@ -306,7 +307,9 @@ impl StatisticsSource for WithFiles<'_> {
     }
 
     fn sample(&self, scan: &Scan, request: &SampleRequest) -> Option<Sampled> {
-        self.is_stored(&scan.table).then(|| self.sampler.answer(self.queries, scan, request))?
+        // A sample would try the statement's filters on hidden rows.
+        let may_sample = self.is_stored(&scan.table) && !is_restricted(self.view.store, &scan.table);
+        may_sample.then(|| self.sampler.answer(self.queries, scan, request))?
     }
 
     fn is_explained(&self) -> bool {
