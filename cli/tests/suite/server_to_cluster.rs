@@ -198,6 +198,23 @@ fn accounts_move_to_a_cluster_and_back() {
 }
 
 #[test]
+fn refused_accounts_restore_no_database() {
+    let (server, other, folder) = (Place::new(), Place::new(), tempfile::tempdir().unwrap());
+    let place = folder.path().to_str().unwrap();
+    server.csv(&format!(
+        "CREATE DATABASE shop; CREATE TABLE shop.t (a INT); CREATE ROLE ada; BACKUP DATABASE TO '{place}' WITH USERS"
+    ));
+    let restore = format!("RESTORE DATABASE shop FROM '{place}' WITH USERS");
+    other.csv("CREATE USER ada IDENTIFIED BY 'of ada'");
+    fails(&other.run(&restore), "cannot restore the accounts");
+    assert!(!other.csv("SHOW DATABASES").contains("shop"));
+
+    let cluster = Cluster::start_with(1, 1, &[("STOA_FILES", place)]);
+    fails(&cluster.command(&["sql", "-c", &restore]).output().unwrap(), "stored password");
+    assert!(!cluster.ok("SHOW DATABASES").contains("shop"));
+}
+
+#[test]
 fn accounts_are_a_checked_part_of_a_backup() {
     use stoa_engine::internal::{read_accounts, save_accounts};
 

@@ -53,6 +53,9 @@ pub(crate) fn restore(
     if !source.is_of_cluster() {
         admin.catalog().require(FeatureLevel::V1, "restoring the backup of a data directory").map_err(invalid)?;
     }
+    if accounts.is_some() {
+        admin.catalog().require(FeatureLevel::V2, "RESTORE ... WITH USERS").map_err(invalid)?;
+    }
     with_accounts(accounts, (place, from, &source.backup), || {
         let (partitions, redundancy) = match (source.is_of_cluster(), exists) {
             (true, _) => admin.restore_files(&source, name, (from, &restoring.progress), cancel),
