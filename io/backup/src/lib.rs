@@ -70,8 +70,8 @@ pub mod internal {
     pub use crate::cipher::KEY_FILE_VARIABLE;
     pub use crate::connection::Connection;
     pub use crate::progress::RestoreProgress;
-    pub use crate::remote::document::post_form;
     pub use crate::remote::iceberg::{CatalogError, RestCatalog};
+    pub use crate::remote::oauth::{ClientLogin, TokenError, request_token};
     pub use crate::table::OpenManifest;
 }
 

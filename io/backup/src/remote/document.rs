@@ -42,20 +42,7 @@ pub(super) fn get_json(url: Url, headers: HeaderMap, limits: Limits, cancelled: 
 }
 
 /// As [`get_document`], but posts a form and asks for JSON.
-///
-/// # Errors
-/// As that function.
-pub fn post_form(
-    url: &str,
-    login: &(String, String),
-    form: &[(&str, &str)],
-    cancelled: &dyn Fn() -> bool,
-) -> io::Result<(u16, Vec<u8>)> {
-    post_fields(url, Some(login), form, cancelled)
-}
-
-/// As [`post_form`], with optional basic authentication.
-pub(super) fn post_fields(
+pub(super) fn post_form(
     url: &str,
     login: Option<&(String, String)>,
     form: &[(&str, &str)],

@@ -5,6 +5,7 @@
 pub mod bucket;
 pub(crate) mod document;
 pub(crate) mod iceberg;
+pub(crate) mod oauth;
 mod s3;
 mod source_client;
 mod web;

@@ -3,7 +3,6 @@
 //! Requests go only below the catalog's URL and to the token endpoint, which the caller checks: of the catalog's own configuration only
 //! the prefix is used, and neither that nor a name can leave the URL. Errors quote no response, because a server may echo a secret.
 
-mod oauth;
 mod options;
 
 use std::collections::BTreeMap;
@@ -20,6 +19,7 @@ use url::Url;
 use self::options::{Authentication, Options, is_prefix};
 use super::bucket::{Bucket, BucketConfig, escape};
 use super::document::{Limits, get_json};
+use super::oauth::{ClientLogin, TokenError, request_token};
 
 /// The limits of a response with table metadata or a page of tables.
 const LARGE: Limits = Limits { time: Duration::from_secs(60), bytes: 64 << 20 };
@@ -29,6 +29,8 @@ const MAX_TABLES: usize = 100_000;
 const MAX_LISTING_TIME: Duration = Duration::from_secs(60);
 /// After this time the catalog's configuration is requested again.
 const CONFIG_LIFETIME: Duration = Duration::from_secs(300);
+/// Assumed if the issuer states none. A token that expires earlier is replaced when the catalog refuses it.
+const TOKEN_LIFETIME: Duration = Duration::from_secs(3600);
 /// An unused client is forgotten after this time, and with it its token.
 const IDLE_TIME: Duration = Duration::from_secs(3600);
 
@@ -104,7 +106,7 @@ impl RestCatalog {
     /// The URLs that an allow-list must cover: the folder of the catalog's API, and the token endpoint.
     #[must_use]
     pub fn urls(&self) -> Vec<String> {
-        let issuer = if let Authentication::OAuth(client) = &self.options.authentication { Some(&client.url) } else { None };
+        let issuer = if let Authentication::OAuth { url, .. } = &self.options.authentication { Some(url) } else { None };
         std::iter::once(format!("{}/v1/", self.options.url)).chain(issuer.cloned()).collect()
     }
 
@@ -217,11 +219,16 @@ impl RestCatalog {
                 return signed.map_err(|error| invalid(format!("cannot sign the request: {error}")));
             }
             Authentication::Token(token) => token.clone(),
-            Authentication::OAuth(client) => match unexpired(&self.token) {
+            Authentication::OAuth { url: issuer, credential, scope } => match unexpired(&self.token) {
                 Some(token) => token,
                 None => {
-                    let (token, lifetime) = client.request_token(cancelled)?;
-                    *self.token.lock() = Some((token.clone(), Instant::now() + lifetime));
+                    let issued = request_token(issuer, ClientLogin::Fields(credential), Some(scope.as_str()), cancelled);
+                    let (token, lifetime) = issued.map_err(|error| match error {
+                        TokenError::Unreachable(error) => unreachable(issuer, error),
+                        error => invalid(format!("token endpoint {issuer} issued no token: {error}")),
+                    })?;
+                    // The margin keeps a token from expiring during a request.
+                    *self.token.lock() = Some((token.clone(), Instant::now() + lifetime.unwrap_or(TOKEN_LIFETIME) * 9 / 10));
                     token
                 }
             },

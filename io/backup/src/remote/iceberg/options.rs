@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use url::Url;
 
-use super::oauth::{Client, is_token};
 use super::{Result, invalid, is_name};
+use crate::remote::oauth::is_token;
 
 const KEYS: [&str; 10] = [
     "namespace",
@@ -37,7 +37,12 @@ pub(super) struct Options {
 pub(super) enum Authentication {
     Anonymous,
     Token(String),
-    OAuth(Client),
+    /// The client credentials grant. `credential` is `id:secret`, or only a secret.
+    OAuth {
+        url: String,
+        credential: String,
+        scope: String,
+    },
     /// With the server's AWS credentials, by default in their region.
     SigV4 {
         service: String,
@@ -81,7 +86,7 @@ impl Authentication {
                 let url = properties.remove("oauth2-server-uri").unwrap_or_else(|| format!("{url}/v1/oauth/tokens"));
                 web_url(&url, "option 'oauth2-server-uri'")?;
                 let scope = properties.remove("scope").unwrap_or_else(|| "catalog".to_owned());
-                Ok(Authentication::OAuth(Client { url, credential, scope }))
+                Ok(Authentication::OAuth { url, credential, scope })
             }
             (None, None, true) => {
                 let service = label(properties, "rest.signing-name")?.unwrap_or_else(|| "execute-api".to_owned());

@@ -9,10 +9,6 @@ use std::path::Path;
 use std::time::Duration;
 use std::{fmt, fs};
 
-use serde_json::Value;
-#[cfg(feature = "remote")]
-use stoa_backup::internal::post_form;
-
 use super::settings::invalid;
 use super::{Cancelled, Settings};
 use crate::source::SourceAccess;
@@ -31,14 +27,9 @@ pub(super) const TOKEN_FILE: &str = "sasl.oauthbearer.token.location";
 pub(super) const PLAIN: [&str; 5] = [METHOD, ENDPOINT, CLIENT_ID, SCOPE, EXTENSIONS];
 
 const MAX_TOKEN_BYTES: usize = 64 << 10;
-/// Assumed if the issuer states none.
-const DEFAULT_LIFETIME: Duration = Duration::from_secs(120);
-const MAX_LIFETIME: Duration = Duration::from_secs(86_400);
+const FIXED_LIFETIME: Duration = Duration::from_secs(86_400);
 /// Short, so that a replaced file takes effect soon.
 const FILE_LIFETIME: Duration = Duration::from_secs(2);
-/// The error codes of RFC 6749, section 5.2.
-const REFUSALS: [&str; 6] =
-    ["invalid_request", "invalid_client", "invalid_grant", "unauthorized_client", "unsupported_grant_type", "invalid_scope"];
 
 /// A bearer token.
 pub struct Token {
@@ -106,27 +97,40 @@ impl OAuth {
     /// [`Error::Denied`] or [`Error::Unavailable`], because files and issuers recover without a change to the pipeline.
     pub fn token(&self, settings: &Settings, cancelled: Cancelled<'_>) -> Result<Token> {
         match &self.source {
-            TokenSource::Fixed(value) => Ok(Token { value: value.clone(), lifetime: MAX_LIFETIME }),
+            TokenSource::Fixed(value) => Ok(Token { value: value.clone(), lifetime: FIXED_LIFETIME }),
             TokenSource::File(path) => read_token(path.as_ref())
                 .map_err(|error| Error::Denied(settings.message(&format!("could not read token file '{path}': {error}")))),
             TokenSource::Issuer { url, login, scope } => {
                 let message = |reason: &str| settings.message(&format!("token endpoint {url}: {reason}"));
-                let mut form = vec![("grant_type", "client_credentials")];
-                form.extend(scope.as_deref().map(|scope| ("scope", scope)));
-                match post_form(url, login, &form, cancelled) {
-                    Ok((status, body)) => parse_response(status, &body, &message),
-                    Err(_) if cancelled() => Err(Error::Cancelled),
-                    Err(error) if cfg!(feature = "remote") => Err(Error::Unavailable(message(&error.to_string()))),
-                    Err(error) => Err(Error::Invalid(error.to_string())),
-                }
+                issued_token(url, login, scope.as_deref(), &message, cancelled)
             }
         }
     }
 }
 
+#[cfg(feature = "remote")]
+fn issued_token(
+    url: &str,
+    login: &(String, String),
+    scope: Option<&str>,
+    message: &dyn Fn(&str) -> String,
+    cancelled: Cancelled<'_>,
+) -> Result<Token> {
+    use stoa_backup::internal::{ClientLogin, TokenError, request_token};
+
+    /// Assumed if the issuer states none.
+    const DEFAULT_LIFETIME: Duration = Duration::from_secs(120);
+    match request_token(url, ClientLogin::Basic(login), scope, cancelled) {
+        Ok((value, lifetime)) => Ok(Token { value, lifetime: lifetime.unwrap_or(DEFAULT_LIFETIME) }),
+        Err(_) if cancelled() => Err(Error::Cancelled),
+        Err(TokenError::Refused(reason)) => Err(Error::Denied(message(&reason))),
+        Err(error) => Err(Error::Unavailable(message(&error.to_string()))),
+    }
+}
+
 #[cfg(not(feature = "remote"))]
-fn post_form(_: &str, _: &(String, String), _: &[(&str, &str)], _: Cancelled<'_>) -> io::Result<(u16, Vec<u8>)> {
-    Err(io::Error::other("this build of Stoa does not support OIDC"))
+fn issued_token(_: &str, _: &(String, String), _: Option<&str>, _: &dyn Fn(&str) -> String, _: Cancelled<'_>) -> Result<Token> {
+    Err(Error::Invalid("this build of Stoa does not support OIDC".into()))
 }
 
 fn parse_token(text: &str) -> Option<String> {
@@ -154,46 +158,4 @@ fn read_token(path: &Path) -> io::Result<Token> {
     let text = io::read_to_string(File::open(path)?.take(MAX_TOKEN_BYTES as u64 + 1))?;
     let value = parse_token(&text).ok_or_else(|| io::Error::other("it does not contain a bearer token"))?;
     Ok(Token { value, lifetime: FILE_LIFETIME })
-}
-
-fn parse_response(status: u16, body: &[u8], message: &dyn Fn(&str) -> String) -> Result<Token> {
-    let document: Value = serde_json::from_slice(body).unwrap_or_default();
-    let message = |reason: &str| message(&format!("{reason} (HTTP status {status})"));
-    match (status, document["access_token"].as_str().and_then(parse_token)) {
-        (200, Some(value)) => {
-            let seconds = document["expires_in"].as_u64().or_else(|| document["expires_in"].as_str()?.parse().ok());
-            let lifetime = seconds.filter(|&seconds| seconds > 0).map_or(DEFAULT_LIFETIME, Duration::from_secs);
-            Ok(Token { value, lifetime: lifetime.min(MAX_LIFETIME) })
-        }
-        (300..=399, _) => Err(Error::Denied(message("redirects are not followed"))),
-        (400..=405, _) => {
-            let code = REFUSALS.into_iter().find(|code| document["error"] == *code).map(|code| format!(": {code}"));
-            Err(Error::Denied(message(&format!("the request was refused{}", code.unwrap_or_default()))))
-        }
-        _ => Err(Error::Unavailable(message("the response contains no access token"))),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn lifetimes_are_bounded() {
-        for (stated, seconds) in [("60", 60), ("\"60\"", 60), ("null", 120), ("-1", 120), ("18446744073709551615", 86_400)] {
-            let body = format!(r#"{{"access_token": "a.b", "expires_in": {stated}}}"#);
-            assert_eq!(parse_response(200, body.as_bytes(), &str::to_owned).unwrap().lifetime.as_secs(), seconds);
-        }
-    }
-
-    #[test]
-    fn errors_do_not_quote_the_response() {
-        for status in [200, 307, 401, 429, 500] {
-            for body in ["hidden", "[]", r#"{"error": "hidden"}"#, r#"{"access_token": "hidden\u0001"}"#] {
-                let error = parse_response(status, body.as_bytes(), &str::to_owned).err().unwrap();
-                assert_eq!(matches!(error, Error::Denied(_)), matches!(status, 307 | 401));
-                assert!(!error.to_string().contains("hidden"));
-            }
-        }
-    }
 }
