@@ -209,6 +209,7 @@ fn logins_and_their_audit(deployment: &mut Deployment) {
     ] {
         assert!(logs.contains(line), "{line}: {logs}");
     }
+    assert!(logs.lines().filter(|line| line.contains(" DDL ")).all(|line| line.matches("client=").count() <= 1), "{logs}");
 }
 
 fn grants_follow_their_objects(deployment: &mut Deployment) {

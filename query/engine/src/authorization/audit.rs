@@ -29,5 +29,6 @@ pub(crate) fn log_statement<T>(store: &dyn Store, activity: &Activity, sql: &str
         Err(_) => "failed",
     };
     let (user, client) = (store.deployment().user_name(), activity.host());
-    tracing::info!(user, database = store.database_name(), outcome, sql, accounts, client, "DDL");
+    // The span of the statement would repeat the user, the database and the client.
+    tracing::info!(parent: None, user, database = store.database_name(), outcome, sql, accounts, client, "DDL");
 }
