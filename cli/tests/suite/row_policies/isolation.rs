@@ -173,6 +173,25 @@ fn other_tenants_rows_change_nothing_in_a_data_directory() {
     on_directory(|site| compare_worlds(site, &POLICIES[..2], &[1], &["SET plan_cache = ON"]));
 }
 
+/// The order of the rows shows which side of the join is the build side.
+#[test]
+fn hidden_values_do_not_decide_the_join_order() {
+    on_directory(|site| {
+        let (boss, ada) = (site.connect("boss"), site.connect("ada"));
+        boss.ok("CREATE TABLE acl AS SELECT 'ada' AS login, 1 AS tenant");
+        boss.ok("CREATE TABLE mine AS SELECT 31 - i AS n FROM generate_series(1, 30) g(i)");
+        let [matching, differing] = ["secret", "other"].map(|note| {
+            boss.ok(&format!(
+                "CREATE TABLE t_{note} AS SELECT i AS n, if(i <= 4, 1, 2) AS tenant, if(i <= 4, 'secret', '{note}') AS note
+                FROM generate_series(1, 60000) g(i);
+                CREATE ROW POLICY p ON t_{note} USING tenant IN (SELECT tenant FROM acl WHERE login = current_user()) TO ALL"
+            ));
+            ada.output(&format!("SELECT t.n FROM t_{note} t JOIN mine ON mine.n = t.n WHERE note = 'secret'")).unwrap()
+        });
+        assert_eq!((matching.lines().count(), &matching), (4, &differing));
+    });
+}
+
 #[test]
 #[ignore = "full tier"]
 fn other_tenants_rows_change_nothing_under_any_policy_or_optimizer() {
