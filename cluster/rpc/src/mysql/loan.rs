@@ -20,7 +20,7 @@ use crate::io::blocking;
 use crate::listen::Call;
 use crate::session::Cancelled;
 
-/// After this time the thread starts no further command, and the I/O thread watches for a disconnect.
+/// After this time the thread starts no further command. A disconnect cancels a command that has run for this long.
 const TERM: Duration = Duration::from_millis(100);
 
 /// What the I/O thread gets back.
@@ -46,8 +46,22 @@ struct Current {
     /// Of the first packet of its response.
     number: u8,
     call: Option<Call>,
+    /// Since when it runs or waits for its turn. `None` afterwards, and for a command that is answered at once.
+    since: Option<Instant>,
     /// The connection has ended, so no other command may start.
     is_last: bool,
+}
+
+impl Current {
+    fn new(port: &Port, payload: &Payload) -> Current {
+        Current {
+            cancelled: Cancelled::default(),
+            number: payload.next,
+            call: Some(port.calls.begin()),
+            since: None,
+            is_last: false,
+        }
+    }
 }
 
 /// Cancels the command and closes the connection, unless the loan has ended in order.
@@ -71,19 +85,15 @@ pub(super) async fn lend(
     first: Payload,
 ) -> io::Result<Returned> {
     tcp.block()?;
-    let current = Current { cancelled: Cancelled::default(), number: first.next, call: Some(port.calls.begin()), is_last: false };
-    let loan =
-        Arc::new(Loan { port, session, wire: Arc::new(wire.into()), current: current.into(), deadline: Instant::now() + TERM });
+    let now = Instant::now();
+    let current = Current { since: Some(now), ..Current::new(&port, &first) };
+    let loan = Arc::new(Loan { port, session, wire: Arc::new(wire.into()), current: current.into(), deadline: now + TERM });
     let mut abort = Abort(Some((&loan, tcp)));
     let mut run = std::pin::pin!(loan.clone().start(first));
-    let closed = async {
-        tokio::time::sleep(TERM).await;
-        tcp.closed().await
-    };
     let ran = tokio::select! {
         biased;
         ran = &mut run => ran,
-        _ = closed => {
+        _ = loan.abandoned(tcp) => {
             drop(abort);
             // The connection keeps its slot until its command has ended.
             let _ = run.await;
@@ -104,6 +114,19 @@ pub(super) async fn lend(
 }
 
 impl Loan {
+    /// Waits until the client has closed the connection and a command has run for [`TERM`].
+    ///
+    /// A client that has closed only its own direction looks the same, and still reads the responses of shorter commands.
+    async fn abandoned(&self, tcp: &Tcp) -> io::Result<()> {
+        let mut left = TERM;
+        while !left.is_zero() {
+            tokio::time::sleep(left).await;
+            tcp.closed().await?;
+            left = self.current.lock().since.map_or(TERM, |since| TERM.saturating_sub(since.elapsed()));
+        }
+        Ok(())
+    }
+
     async fn start(self: Arc<Self>, first: Payload) -> crate::Result<io::Result<Option<Payload>>> {
         let in_transaction = self.session.lock().is_in_transaction();
         let turn = Arc::new(self.port.turns.take(in_transaction).await);
@@ -131,7 +154,9 @@ impl Loan {
     /// Returns the end of the response.
     fn run(&self, payload: &Payload, cancelled: &Cancelled) -> io::Result<Vec<u8>> {
         let mut reply = MySqlReply { out: Outgoing::new(payload.next), wire: Some((self.wire.clone(), cancelled.clone())) };
+        self.current.lock().since.get_or_insert_with(Instant::now);
         self.session.lock().run(&payload.bytes, &mut reply, cancelled).map_err(io::Error::other)?;
+        self.current.lock().since = None;
         Ok(reply.out.take())
     }
 
@@ -150,12 +175,7 @@ impl Loan {
         if current.is_last {
             return Err(io::ErrorKind::ConnectionAborted.into());
         }
-        *current = Current {
-            cancelled: Cancelled::default(),
-            number: payload.next,
-            call: Some(self.port.calls.begin()),
-            is_last: false,
-        };
+        *current = Current::new(&self.port, payload);
         Ok(current.cancelled.clone())
     }
 

@@ -94,8 +94,26 @@ fn responses_keep_their_order_for_a_client_that_reads_late() {
         let least = rows.iter().map(|row| row[0].as_ref().unwrap().parse::<usize>().unwrap()).min();
         assert_eq!((least, rows.len()), (Some(at), if at % 50 == 25 { 1 } else { 201 }));
     }
-    // The last response comes also where the client has closed its direction.
-    client.send(0, format!("\x03{}", sql(7)).as_bytes());
-    client.stream.shutdown(Shutdown::Write).unwrap();
-    assert_eq!(client.response(0).unwrap()[0].len(), 201);
+}
+
+#[test]
+fn a_client_that_has_closed_its_direction_gets_every_response() {
+    const COMMANDS: usize = 2000;
+    let server = serve("");
+    let mut client = Client::new(server.listener.address());
+    client.results("CREATE TABLE t (id INT PRIMARY KEY); INSERT INTO t VALUES (7)").unwrap();
+    let sql = "SELECT id FROM t WHERE id = 7";
+    let mut out = Outgoing::new(0);
+    out.packet(|out| write!(out, "\x03{sql}").unwrap());
+    let commands = out.take().repeat(COMMANDS);
+    for _ in 0..5 {
+        let mut client = Client::new(server.listener.address());
+        assert_eq!(client.value(sql), "7");
+        // The thread that runs this stays for the commands that follow, until its time is up.
+        client.results("SET @a = 1").unwrap();
+        client.stream.write_all(&commands).unwrap();
+        client.stream.shutdown(Shutdown::Write).unwrap();
+        (0..COMMANDS).for_each(|_| assert_eq!(client.response(0).unwrap(), [[[Some("7".to_owned())]]]));
+        assert_eq!(client.read(1), None);
+    }
 }
