@@ -1,4 +1,4 @@
-//! Rows on their way to a leaf elsewhere.
+//! Rows on their way to a query on a leaf.
 
 use std::pin::Pin;
 
@@ -7,7 +7,6 @@ use futures_util::future::Either;
 use stoa_schema::common_capnp::row_sink;
 use stoa_schema::leaf_capnp::leaf;
 
-use super::Delivery;
 use super::client::RemoteLeaf;
 use super::messages::read_received;
 use crate::connection::LONG;
@@ -16,6 +15,42 @@ use crate::fragments::within;
 use crate::io::gone;
 use crate::ipc::RowForm;
 use crate::{ChunkSink, Failure, FailureKind, Result, row_stream};
+
+/// The form of rows that all of these deliveries take.
+///
+/// # Errors
+/// As [`Delivery::form`].
+pub fn common_form(deliveries: &mut [Box<dyn Delivery + '_>]) -> Result<RowForm> {
+    deliveries.iter_mut().try_fold(RowForm::Packed, |form, delivery| Ok(form.min(delivery.form()?)))
+}
+
+/// Rows on their way to a query.
+pub trait Delivery: ChunkSink + Send {
+    /// The form in which it takes rows.
+    ///
+    /// # Errors
+    /// If the other side cannot be reached.
+    fn form(&mut self) -> Result<RowForm> {
+        Ok(RowForm::Canonical)
+    }
+
+    /// Takes a chunk if that needs no waiting; otherwise gives it back, for [`ChunkSink::write`].
+    ///
+    /// # Errors
+    /// As that.
+    fn keep(&mut self, chunk: Vec<u8>) -> Result<Option<Vec<u8>>> {
+        Ok(Some(chunk))
+    }
+
+    /// No more will come; does not wait, so that the last rows of several deliveries travel at once.
+    fn close(&mut self) {}
+
+    /// No more will come; waits until all rows have arrived.
+    ///
+    /// # Errors
+    /// If the query has ended.
+    fn finish(&mut self) -> Result<()>;
+}
 
 /// Whether a leaf takes rows.
 async fn taken(

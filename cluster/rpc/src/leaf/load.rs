@@ -1,8 +1,7 @@
-//! The client of a bulk load into a leaf.
+//! A bulk load into a leaf, and its client.
 
 use stoa_schema::leaf_capnp::{load, load_rows};
 
-use super::Load;
 use super::client::RemoteLeaf;
 use crate::connection::{LONG, Remote};
 use crate::direct::{Method, encode};
@@ -12,6 +11,27 @@ use crate::{Io, Result, RowOrigin};
 
 /// Larger chunks would delay the other calls of the RPC connection.
 const SMALL_BYTES: usize = 16 << 10;
+
+/// Rows on their way into a partition. Dropped before they are committed, nothing of them stays.
+pub trait Load: Send {
+    /// Takes a chunk. Without `origin` its rows follow those before, or have no known origin.
+    ///
+    /// # Errors
+    /// If a row does not fit the table, or cannot be stored.
+    fn write(&mut self, chunk: Vec<u8>, origin: Option<RowOrigin>) -> Result<()>;
+
+    /// Makes all rows durable; none is visible yet.
+    ///
+    /// # Errors
+    /// If they cannot be stored.
+    fn prepare(&mut self) -> Result<()>;
+
+    /// Makes all rows visible.
+    ///
+    /// # Errors
+    /// If that cannot be stored; nothing is visible then.
+    fn commit(&mut self) -> Result<()>;
+}
 
 pub(crate) struct RemoteLoad {
     remote: Remote<(load::Client, Liveness)>,

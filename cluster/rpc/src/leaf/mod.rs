@@ -18,7 +18,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::backup::{BackupPlace, BackupSetup, LeafBackup};
-use crate::ipc::RowForm;
 pub use crate::query::{
     Awaited, Filter, FilterMembers, FragmentRequest, Freshness, LeafQuery, MAX_CHAIN, NodeProfile, QueryLimits, QuerySetup,
     Relay, Routing, RowDestination, RunProfile, SmallOutput,
@@ -32,8 +31,10 @@ pub use crate::transaction::locks::{LockReply, LockRequest, LockWait};
 pub use crate::transaction::resolution::{Resolution, ResolveRequest};
 pub use crate::transaction::write::{IdCount, IdSlice, LeafWrite, WriteCall, WriteSetup, Written};
 pub use crate::transaction::{InDoubt, LeafTransaction, NumberedRows, TransactionSetup};
-use crate::{ChunkSink, Result, RowOrigin, Running};
+use crate::{Result, Running};
 pub use change::Change;
+pub use delivery::{Delivery, common_form};
+pub use load::Load;
 pub use metadata::{CatalogReply, CatalogUpdate};
 pub use repair::{SegmentFindings, SegmentRequest};
 pub use stoa_replication::REFERENCE;
@@ -433,63 +434,6 @@ pub type Acknowledgement = Box<dyn FnOnce() -> Result<()> + Send>;
 
 /// Waits until a query has begun on a leaf.
 pub type Beginning = Box<dyn FnOnce() -> Result<Arc<dyn LeafQuery>>>;
-
-/// The form of rows that all of these deliveries take.
-///
-/// # Errors
-/// As [`Delivery::form`].
-pub fn common_form(deliveries: &mut [Box<dyn Delivery + '_>]) -> Result<RowForm> {
-    deliveries.iter_mut().try_fold(RowForm::Packed, |form, delivery| Ok(form.min(delivery.form()?)))
-}
-
-/// Rows on their way to a query.
-pub trait Delivery: ChunkSink + Send {
-    /// The form in which it takes rows.
-    ///
-    /// # Errors
-    /// If the other side cannot be reached.
-    fn form(&mut self) -> Result<RowForm> {
-        Ok(RowForm::Canonical)
-    }
-
-    /// Takes a chunk if that needs no waiting; otherwise gives it back, for [`ChunkSink::write`].
-    ///
-    /// # Errors
-    /// As that.
-    fn keep(&mut self, chunk: Vec<u8>) -> Result<Option<Vec<u8>>> {
-        Ok(Some(chunk))
-    }
-
-    /// No more will come; does not wait, so that the last rows of several deliveries travel at once.
-    fn close(&mut self) {}
-
-    /// No more will come; waits until all rows have arrived.
-    ///
-    /// # Errors
-    /// If the query has ended.
-    fn finish(&mut self) -> Result<()>;
-}
-
-/// Rows on their way into a partition. Dropped before they are committed, nothing of them stays.
-pub trait Load: Send {
-    /// Takes a chunk. Without `origin` its rows follow those before, or have no known origin.
-    ///
-    /// # Errors
-    /// If a row does not fit the table, or cannot be stored.
-    fn write(&mut self, chunk: Vec<u8>, origin: Option<RowOrigin>) -> Result<()>;
-
-    /// Makes all rows durable; none is visible yet.
-    ///
-    /// # Errors
-    /// If they cannot be stored.
-    fn prepare(&mut self) -> Result<()>;
-
-    /// Makes all rows visible.
-    ///
-    /// # Errors
-    /// If that cannot be stored; nothing is visible then.
-    fn commit(&mut self) -> Result<()>;
-}
 
 /// A database on a leaf.
 #[derive(Clone, Debug, PartialEq, Eq)]
