@@ -9,8 +9,9 @@ use arrow::array::{
 use arrow::compute::cast;
 use arrow::datatypes::{DataType as Arrow, Field, IntervalMonthDayNano};
 use stoa_functions::Zone;
-use stoa_functions::internal::{CastRules, push_hex};
+use stoa_functions::internal::CastRules;
 use stoa_plan::types::{DataType, MAX_TYPE_DEPTH};
+use uuid::Uuid;
 
 use super::leaves::trimmed;
 use super::{POLARS_ENUM_KEY, Result, UUID_EXTENSION, map_metadata};
@@ -155,16 +156,10 @@ fn intervals(array: &ArrayRef) -> ArrayRef {
 }
 
 fn uuids(array: &ArrayRef) -> ArrayRef {
-    let (mut texts, mut text) = (StringViewBuilder::with_capacity(array.len()), String::new());
+    let (mut texts, mut buffer) = (StringViewBuilder::with_capacity(array.len()), Uuid::encode_buffer());
     for value in array.as_fixed_size_binary() {
-        text.clear();
-        push_hex(value.unwrap_or_default(), false, &mut text);
-        for at in [8, 13, 18, 23] {
-            if at < text.len() {
-                text.insert(at, '-');
-            }
-        }
-        texts.append_option(value.map(|_| &text));
+        let uuid = value.and_then(|bytes| Uuid::from_slice(bytes).ok());
+        texts.append_option(uuid.map(|uuid| uuid.hyphenated().encode_lower(&mut buffer)));
     }
     Arc::new(texts.finish())
 }

@@ -55,8 +55,7 @@ impl DataFile for DeltaFile {
 /// The path of a vector from an optional folder, followed by a UUID.
 fn relative_path(text: &str) -> Option<String> {
     let (folder, uuid) = text.split_at_checked(text.len().checked_sub(UUID_CHARS)?)?;
-    let hex = format!("{:032x}", u128::from_be_bytes(z85::decode(uuid).ok()?.try_into().ok()?));
-    let uuid = [&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-");
+    let uuid = uuid::Uuid::from_slice(&z85::decode(uuid).ok()?).ok()?;
     Some(format!("{folder}{}deletion_vector_{uuid}.bin", if folder.is_empty() { "" } else { "/" }))
 }
 

@@ -92,8 +92,7 @@ pub(super) fn binary<'a>(input: &mut &'a [u8], size: Option<usize>) -> Result<&'
 
 pub(super) fn uuid(input: &mut &[u8]) -> Result<String, Malformed> {
     let bits = take(input, 16)?.iter().fold(0_u128, |bits, &byte| (bits << 8) | u128::from(byte));
-    let hex = format!("{bits:032x}");
-    Ok([&hex[..8], &hex[8..12], &hex[12..16], &hex[16..20], &hex[20..]].join("-"))
+    Ok(uuid::Uuid::from_u128(bits).to_string())
 }
 
 /// The size to which some bytes of input may decode.
