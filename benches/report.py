@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""Measures Stoa against DuckDB in one run, and regenerates the tables and the chart of docs/development/benchmarks.md.
+"""Measures Stoa against DuckDB, Hyper and ClickHouse in one run, and regenerates the tables and the chart of docs/development/benchmarks.md.
 
 That page describes the method. The exit code is 1 if a query fails or its results differ.
-pip install duckdb pyarrow tpchgen-cli, and tableauhyperapi for --hyper
+pip install duckdb pyarrow tpchgen-cli, tableauhyperapi for --hyper, and chdb for --clickhouse
 """
 
 import argparse
@@ -34,11 +34,13 @@ ROOT = pathlib.Path(__file__).resolve().parent.parent
 DEFAULT_SUITES = "tpch,tpch:cluster,tpch:parquet,star,windows,logs"
 TPCH_QUERY_FILES = ("reports", "joins", "shortcuts", "first_rows")
 """Suites that run other queries on the TPC-H tables."""
-BASELINES = {"": ["duckdb file", "duckdb memory"], "cluster": ["duckdb file", "duckdb memory"], "parquet": ["duckdb parquet"]}
+BASELINES = {mode: ["duckdb parquet"] if mode == "parquet" else ["duckdb file", "duckdb memory"] for mode in MODES}
 """The DuckDB configurations that each mode of Stoa is compared with. The fastest counts for each query."""
 
 Tables = dict[str, pathlib.Path]
 Query = Callable[[str], pyarrow.Table]
+Peer = Callable[[str, pyarrow.Table], float]
+"""The best time of a query whose result is known; 0 if the peer cannot run it."""
 
 
 class PreparedDuckDB(shapes.DuckDB):
@@ -62,6 +64,20 @@ class PreparedDuckDB(shapes.DuckDB):
         # EXECUTE copies its result once more, which outweighs planning if there are many rows.
         self.text, self.statement = text, "EXECUTE measured" if result.num_rows <= 10_000 else text
         return result
+
+
+class WithMySqlPreset(shapes.Stoa):
+    """Stoa with case-insensitive text columns."""
+
+    def __init__(self, args: argparse.Namespace, data: pathlib.Path) -> None:
+        super().__init__(args, data)
+        self.options += ["--compatibility", "mysql"]
+
+    def load(self, table: str, file: pathlib.Path) -> None:
+        output(self.stoa, "sql", *self.options, "-c", f"CREATE TABLE {table} AS SELECT * FROM read_parquet('{file}')")
+
+
+STOAS: dict[str, type[shapes.Stoa]] = {"cluster": shapes.OnCluster, "mysql": WithMySqlPreset}
 
 
 class Dataset(contextlib.ExitStack):
@@ -102,7 +118,7 @@ class Dataset(contextlib.ExitStack):
         build = f"{hashlib.sha256(self.args.stoa.read_bytes()).hexdigest()} {self.args.threads}"
         path = self.storage(name, build)
         layout = self.name if mode == "cluster" and self.name in SHARD_KEYS else None
-        engine = (shapes.OnCluster if mode == "cluster" else shapes.Stoa)(argparse.Namespace(**vars(self.args), layout=layout), path)
+        engine = STOAS.get(mode, shapes.Stoa)(argparse.Namespace(**vars(self.args), layout=layout), path)
         if isinstance(engine, shapes.OnCluster):
             atexit.unregister(engine.cluster.stop)
             self.callback(os.environ.pop, "STOA_SECRET")
@@ -130,13 +146,25 @@ class Dataset(contextlib.ExitStack):
                 engine.load(table, file)
         return engine.query
 
-    def open_hyper(self) -> Callable[[str, int], float]:
+    def open_hyper(self) -> Peer:
         from hyper_peer import Hyper
         engine = Hyper(shapes.fresh(self.folder / "hyper"))
         self.callback(engine.close)
         for table, file in self.tables.items():
             engine.load(table, file)
-        return engine.best_time
+        return lambda text, _: engine.best_time(text, self.args.runs)
+
+    def open_clickhouse(self) -> Peer:
+        from clickhouse_peer import ClickHouse
+        engine = ClickHouse(self.folder, self.args.threads)
+        self.callback(engine.close)
+        for table, file in self.tables.items():
+            engine.load(table, file)
+        return lambda text, expected: engine.best_time(text, self.args.runs, expected)
+
+    def open_peers(self) -> dict[str, Peer]:
+        wanted = [("Hyper", self.args.hyper, self.open_hyper), ("ClickHouse", self.args.clickhouse, self.open_clickhouse)]
+        return {name: start() for name, is_wanted, start in wanted if is_wanted}
 
 
 def output(*command: str | pathlib.Path) -> str:
@@ -161,7 +189,7 @@ def generate(name: str, args: argparse.Namespace) -> tuple[Tables, dict[str, str
     return tables, shapes.open_suite(str(ROOT / "datasets/tpch"), args.scale, args.work)[1]
 
 
-def measure(suite: str, query: str, text: str, engines: dict[str, Query], runs: int) -> list[Timing]:
+def measure(suite: str, query: str, text: str, engines: dict[str, Query], peers: dict[str, Peer], runs: int) -> list[Timing]:
     """Times one query on all engines in turn. The warm-up run provides the results that are compared."""
     results: dict[str, pyarrow.Table] = {}
     times: dict[str, list[float]] = {name: [] for name in engines}
@@ -187,6 +215,8 @@ def measure(suite: str, query: str, text: str, engines: dict[str, Query], runs: 
             timing.stoa, timing.duckdb = min(times[mode][1:]), min(min(times[name][1:]) for name in baselines)
             timing.size_only = results[mode].num_rows > shapes.MAX_COMPARED_ROWS
             timing.problem = "" if shapes.same(results[mode], results[baselines[0]]) else "results differ"
+            if not mode:
+                timing.peers = {name: seconds for name, peer in peers.items() if (seconds := peer(text, results[baselines[0]]))}
         timings.append(timing)
     return timings
 
@@ -197,13 +227,10 @@ def run_suite(name: str, modes: list[str], args: argparse.Namespace, report: Rep
     with Dataset("tpch" if name in TPCH_QUERY_FILES else name, tables, args) as dataset:
         engines = {mode: dataset.open_stoa(mode) for mode in modes}
         engines |= {baseline: dataset.open_duckdb(baseline) for baseline in sorted({each for mode in modes for each in BASELINES[mode]})}
-        time_hyper = dataset.open_hyper() if args.hyper and "" in modes else None
+        peers = dataset.open_peers() if "" in modes else {}
         print(f"{name}: loaded after {time.perf_counter() - began:.0f} s", file=sys.stderr)
         for query, text in queries.items():
-            timings = measure(name, query, text, engines, args.runs)
-            if time_hyper:
-                timings[0].hyper = time_hyper(text, args.runs)
-            report.timings += timings
+            report.timings += measure(name, query, text, engines, peers, args.runs)
         if "" in modes and name == dataset.name:
             seconds, sizes = dataset.load_seconds, dataset.sizes
             rows = sum(pyarrow.parquet.read_metadata(file).num_rows for file in tables.values())
@@ -217,13 +244,15 @@ def setup(args: argparse.Namespace) -> dict[str, str]:
     cpu = next((line.partition(":")[2].strip() for line in lines if line.startswith("model name")), platform.processor())
     memory = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / 2**30
     build = args.build or f"commit {output('git', '-C', ROOT, 'rev-parse', '--short', 'HEAD')}, release profile"
+    peers = " --hyper" * args.hyper + " --clickhouse" * args.clickhouse
     return {
         "Date": datetime.date.today().isoformat(),
         "Machine": f"{cpu}, {os.cpu_count()} logical CPUs, {memory:.0f} GiB, {platform.system()} {platform.machine()}",
         "Stoa": f"{output(args.stoa, '--version').split()[-1]}, {build}",
         "DuckDB": duckdb.__version__,
         **({"Hyper": importlib.metadata.version("tableauhyperapi")} if args.hyper else {}),
-        "Options": f"`--suites {args.suites} --scale {args.scale:g} --runs {args.runs} --threads {args.threads}{' --hyper' * args.hyper}`",
+        **({"ClickHouse": f"{importlib.import_module('chdb').engine_version} (chDB)"} if args.clickhouse else {}),
+        "Options": f"`--suites {args.suites} --scale {args.scale:g} --runs {args.runs} --threads {args.threads}{peers}`",
     }
 
 
@@ -234,12 +263,14 @@ def arguments() -> tuple[argparse.Namespace, dict[str, list[str]]]:
     parser.add_argument("--work", type=pathlib.Path, required=True, help="directory for generated data and loaded databases")
     parser.add_argument("--stoa", type=pathlib.Path, default=release, help="binary to measure (default: the release build of this checkout)")
     parser.add_argument("--build", help="commit and profile of the binary; required with --stoa")
-    parser.add_argument("--suites", default=DEFAULT_SUITES, help=f"list of NAME[:cluster|:parquet], from {', '.join(TITLES)} (default: %(default)s)")
+    parser.add_argument("--suites", default=DEFAULT_SUITES,
+                        help=f"list of NAME[:cluster|:parquet|:mysql], from {', '.join(TITLES)} (default: %(default)s)")
     parser.add_argument("--tpcds", type=pathlib.Path, help="directory written by suites/tpcds.py at the same scale")
     parser.add_argument("--scale", type=float, default=1, help="scale factor of all suites (default: 1)")
     parser.add_argument("--runs", type=int, default=2, help="timed runs per query (default: 2)")
     parser.add_argument("--threads", type=int, default=os.cpu_count(), help="threads per engine (default: all CPUs)")
     parser.add_argument("--hyper", action="store_true", help="also time Hyper, which uses all CPUs")
+    parser.add_argument("--clickhouse", action="store_true", help="also time ClickHouse")
     parser.add_argument("--reload", action="store_true", help="load the databases again, to measure load times")
     parser.add_argument("--generate-only", action="store_true", help="generate the Parquet files and exit")
     parser.add_argument("--render-only", action="store_true", help="write the page and the chart from the last run's report.json")
