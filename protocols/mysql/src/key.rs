@@ -7,6 +7,8 @@ use sha1::digest::common::getrandom::SysRng;
 
 /// Bits of a key, as MySQL's servers make them. It is good for the life of a process.
 const BITS: usize = 2048;
+/// The length of every encrypted password.
+pub(crate) const ENCRYPTED_BYTES: usize = BITS / 8;
 
 /// An RSA key, which a server makes when it starts.
 pub struct PasswordKey {

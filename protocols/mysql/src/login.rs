@@ -4,6 +4,7 @@
 //! `caching_sha2_password` has the client send the password itself: as it is within TLS, or encrypted with the server's key.
 
 use crate::greeting::{Response, SHA2};
+use crate::key::ENCRYPTED_BYTES;
 use crate::scramble::{proves_sha1, proves_sha2, sha1_digest, sha2_digest};
 use crate::{Capabilities, Error, Greeting, Outgoing, Result};
 
@@ -233,6 +234,9 @@ impl Login {
                 });
                 Step::Packet
             }
+            // MariaDB 10.11's programs assume TLS whenever they prefer it, which is their default. Refusing the password would not
+            // take it off the wire, and the port admits only local or trusted clients without TLS.
+            ([password @ .., 0], Some(_)) if payload.len() != ENCRYPTED_BYTES => self.over(Step::Password(password.to_vec())),
             (_, Some(_)) => self.over(Step::Encrypted(payload.to_vec())),
             (_, None) => self.over(Step::NoMethod),
         }
@@ -326,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_password_is_sent_only_through_tls() {
+    fn an_unknown_password_needs_tls_or_a_key() {
         let (mut login, step, sent) = login(SHA2, &client::sha2(b"right", &SALT), Digest::Unknown);
         assert_eq!((step, &sent[4..]), (Step::Packet, &[1, 4][..]));
         assert_eq!(login.receive(b"right\0", &mut Outgoing::new(4)), Ok(Step::NoMethod));
@@ -338,6 +342,18 @@ mod tests {
         assert_eq!(login.receive(&hello, &mut out), Ok(Step::Digest));
         assert_eq!(login.prove(Digest::Unknown, &mut out), Step::Packet);
         assert_eq!(login.receive(b"right\0", &mut out), Ok(Step::Password(b"right".to_vec())));
+    }
+
+    #[test]
+    fn a_password_is_read_from_a_client_that_assumes_tls() {
+        let step = |payload: &[u8]| {
+            let (mut login, _, _) = login(SHA2, &client::sha2(b"right", &SALT), Digest::Unknown);
+            login.set_key("unused");
+            login.receive(payload, &mut Outgoing::new(4))
+        };
+        assert_eq!(step(b"right\0"), Ok(Step::Password(b"right".to_vec())));
+        // One in 256 encrypted passwords ends with a zero.
+        assert_eq!(step(&[0; ENCRYPTED_BYTES]), Ok(Step::Encrypted(vec![0; ENCRYPTED_BYTES])));
     }
 
     #[test]
