@@ -50,7 +50,7 @@ pub fn run(args: &CertificatesArgs) -> Result<()> {
         let (authority, key) = Authority::new(NAME, Some(AUTHORITY_DAYS))?;
         store(&ca_key, &key)?;
         store(&ca, &authority.certificate)?;
-        writeln!(out, "{}: a new authority; whoever has {} can make nodes: keep it safe", ca.display(), ca_key.display())?;
+        writeln!(out, "{}: new CA; keep {} private, because it can impersonate any node", ca.display(), ca_key.display())?;
         authority
     };
     for hosts in nodes {
@@ -65,8 +65,8 @@ pub fn run(args: &CertificatesArgs) -> Result<()> {
         }
         store(&folder.join(CERT), &certificate)?;
         store(&folder.join(CA), &authority.certificate)?;
-        let of = if made { "and a new key" } else { "of the key that was there" };
-        writeln!(out, "{}: a certificate {of}, for {} days and {}", folder.display(), args.days, hosts.join(", "))?;
+        let (names, which) = (hosts.join(", "), if made { "a new" } else { "the existing" });
+        writeln!(out, "{}: certificate for {names} with {which} key, valid for {} days", folder.display(), args.days)?;
     }
     Ok(())
 }
@@ -114,6 +114,8 @@ fn authority_params(name: &str, days: Option<u32>) -> Result<CertificateParams> 
 fn params(hosts: &[String], name: &str, days: Option<u32>) -> Result<CertificateParams> {
     let mut params = CertificateParams::new(hosts).map_err(|e| failed(&e))?;
     params.distinguished_name.push(DnType::CommonName, name);
+    // The default is a hash of the key, which a renewal keeps. RFC 5280 forbids an issuer to reuse a serial number.
+    params.serial_number = Some(rand::random::<u64>().into());
     if let Some(days) = days {
         let now = date_time_ymd(1970, 1, 1) + SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         // The clocks of other machines may be behind.

@@ -23,7 +23,10 @@ fn an_authority_signs_and_renews_and_keeps_keys() {
     let folder = tempfile::tempdir().unwrap();
     let dir = folder.path().join("certs");
     let reply = make(&dir, &["db1.example.com,10.0.0.5", "10.0.0.6"]);
-    assert!(reply.contains("ca-key.pem") && reply.contains("for 365 days and db1.example.com, 10.0.0.5"), "{reply}");
+    assert!(
+        reply.contains("ca-key.pem") && reply.contains("for db1.example.com, 10.0.0.5 with a new key, valid for 365 days"),
+        "{reply}"
+    );
     let all = files(&dir, "pem");
     assert_eq!(all.len(), 8, "{all:?}");
     for file in &all {
@@ -36,9 +39,11 @@ fn an_authority_signs_and_renews_and_keeps_keys() {
 
     // Again: a new certificate of the same authority and the same key.
     let reply = make(&dir, &["db1.example.com,10.0.0.5", "--days", "30"]);
-    assert!(reply.contains("of the key that was there, for 30 days"), "{reply}");
+    assert!(reply.contains("with the existing key, valid for 30 days"), "{reply}");
     assert_eq!(names[..3].iter().map(|name| read(name)).collect::<Vec<_>>(), [&*ca, &*ca_key, &*key]);
-    assert_ne!(read(names[3]), cert);
+    // These Base64 digits are bytes 15 to 20 of the certificate, which lie within its serial number.
+    let serial = |pem: &str| pem.lines().nth(1).unwrap()[20..28].to_owned();
+    assert_ne!(serial(&read(names[3])), serial(&cert));
     make(&dir, &["db1.example.com", "--new-keys"]);
     assert_eq!([read(names[0]), read(names[1])], [ca, ca_key]);
     assert_ne!(read(names[2]), key);
@@ -102,6 +107,7 @@ fn certificates_are_renewed_without_a_restart() {
     fs::write(tls.join("cert.pem"), "no certificate").unwrap();
     hangup();
     all_log(&cluster, "the previous ones stay in use", 1);
+    all_log(&cluster, "cert.pem: it contains no certificate", 1);
     assert_eq!(ok(&new_ca, "SELECT count(*) AS n FROM t"), "n\n3\n");
     fs::copy(new.join("127.0.0.1/cert.pem"), tls.join("cert.pem")).unwrap();
 

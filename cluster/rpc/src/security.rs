@@ -233,6 +233,9 @@ fn read(files: &TlsFiles) -> Result<Configs> {
 fn server(cert: &Path, key: &Path) -> Result<Arc<ServerConfig>> {
     let certs: Vec<CertificateDer<'static>> =
         CertificateDer::pem_file_iter(cert).and_then(Iterator::collect).map_err(|e| file(cert, &e))?;
+    if certs.is_empty() {
+        return Err(file(cert, &user("it contains no certificate")));
+    }
     let key_der = PrivateKeyDer::from_pem_file(key).map_err(|e| file(key, &e))?;
     crate::certificate_expiry::note(cert, &certs);
     let config = ServerConfig::builder_with_provider(provider()).with_safe_default_protocol_versions();
