@@ -5,10 +5,13 @@
 #   ci/packages/build.sh OUT [STOA [WHEEL]]     STOA, WHEEL: what is built already
 set -euo pipefail
 out=$(realpath -m "${1:?the folder for the packages}")
+stoa=${2:+$(realpath -e "$2")}
+wheel=${3:+$(realpath -e "$3")}
 cd "$(dirname "$0")/../.."
-wheel=${3:+$(realpath "$3")}
-stoa=${2:-${CARGO_TARGET_DIR:-target}/dist/stoa}
-[ -n "${2:-}" ] || cargo build --profile dist --locked --package stoa --features kafka-vendored
+if [ -z "$stoa" ]; then
+    cargo build --profile dist --locked --package stoa --features kafka-vendored
+    stoa=${CARGO_TARGET_DIR:-target}/dist/stoa
+fi
 version=$("$stoa" --version | cut -d' ' -f2)
 machine=$(uname -m)
 work=$(mktemp -d)
@@ -18,7 +21,7 @@ mkdir -p "$out"
 name="stoa-$version-linux-$machine"
 install -D -m 755 "$stoa" "$work/$name/stoa"
 strip "$work/$name/stoa"
-cp -r LICENSE README.md CHANGELOG.md docs ci/packages/{container,kubernetes} "$work/$name"
+cp -r LICENSE README.md ARCHITECTURE.md CHANGELOG.md CONTRIBUTING.md docs ci/packages/{container,kubernetes} "$work/$name"
 python3 ci/packages/notices.py > "$work/$name/THIRD-PARTY-NOTICES"
 tar --create --gzip --owner=0 --group=0 --file "$out/$name.tar.gz" --directory "$work" "$name"
 
@@ -39,6 +42,7 @@ Package: stoa
 Version: $version
 Architecture: $architecture
 Maintainer: The authors of Stoa <stoa@localhost>
+Installed-Size: $(du --summarize --apparent-size -k "$root" | cut -f1)
 Depends: ${libraries#shlibs:Depends=}, adduser, procps
 Recommends: ca-certificates
 Section: database
@@ -47,7 +51,7 @@ Description: distributed SQL engine for analytics
 EOF
 dpkg-deb --root-owner-group -Zgzip --build "$root" "$out/stoa_${version}_$architecture.deb" >/dev/null
 
-if [ -n "$wheel" ]; then cp "$wheel" "$out"; else maturin build --quiet --profile dist --manifest-path python/Cargo.toml --out "$out"; fi
+if [ -n "$wheel" ]; then cp "$wheel" "$out"; else maturin build --quiet --locked --profile dist --manifest-path python/Cargo.toml --out "$out"; fi
 maturin sdist --manifest-path python/Cargo.toml --out "$out"
 
 cd "$out"
