@@ -168,16 +168,10 @@ step_python() {
 }
 
 step_packages() {
-    local program out="$work/packages"
-    PATH="$tools/main/bin:$PATH" ci/packages/build.sh "$out" "$stoa" "$tools"/wheels/*.whl
-    (cd "$out" && sha256sum --check SHA256SUMS && dpkg-deb -x stoa_*.deb root && tar --extract --gzip --file stoa-*-linux-*.tar.gz)
-    for program in "$out/root/usr/bin/stoa" "$out"/stoa-*-linux-*/stoa; do
-        "$program" sql --data "$out/data" -c "SELECT 6 * 7 AS answer" --format csv | grep -x 42
-    done
+    PATH="$tools/main/bin:$PATH" ci/packages/build.sh "$work/packages" "$stoa" "$tools"/wheels/*.whl
     # The files of a source distribution are older than what was compiled of them: only one that lacks a file is compiled again, and fails.
-    CARGO_TARGET_DIR="$target" MATURIN_PEP517_ARGS="--profile dev --features after-tests" pip_install "$work/source" "$out"/stoa-+([0-9.]).tar.gz
-    (cd "$work/source" && bin/python -c "import stoa; assert stoa.connect().execute('SELECT 6 * 7').fetchall() == [(42,)]")
-    "$python" ci/packages/containers.py --stoa "$out/root/usr/bin/stoa"
+    CARGO_TARGET_DIR="$target" MATURIN_PEP517_ARGS="--profile dev --features after-tests" ci/packages/check.sh --scale 0.01 "$work/packages"
+    "$python" ci/packages/containers.py --stoa "$stoa"
 }
 
 step_plans() {
