@@ -75,6 +75,13 @@ pub enum DataType {
     Bit(u8),
 }
 
+/// Whether a type is FLOAT or DOUBLE.
+#[must_use]
+#[inline]
+pub fn is_float(ty: DataType) -> bool {
+    matches!(ty, DataType::Float32 | DataType::Float64)
+}
+
 impl DataType {
     /// Whether it is an integer, of any width and sign.
     #[must_use]

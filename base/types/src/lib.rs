@@ -34,6 +34,7 @@ pub use value::{Literal, Value};
 #[doc(hidden)]
 pub mod internal {
     pub use crate::column_type::{ColumnType, sql_type};
+    pub use crate::data_type::is_float;
     pub use crate::registry::quota::{TypeQuota, checked, declared, stored};
     pub use crate::write_counts::WriteCounts;
 }

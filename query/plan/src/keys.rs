@@ -1,6 +1,7 @@
 //! Values that are equal but not identical, and expressions that convert values to the bytes of `stoa_functions::keys` and back.
 
 use crate::functions::{Function, NumberFunction, OperatorFunction};
+use crate::types::internal::is_float;
 use crate::{AggregateCall, AggregateFunction, BinaryOp, ColumnId, DataType, Expr, Literal, UnaryOp, Value};
 
 /// Whether a value can be restored from its comparison key. Otherwise equal values can differ, as `1 day` and `24 hours` do.
@@ -13,10 +14,6 @@ pub fn is_invertible(ty: DataType) -> bool {
 /// Whether equal values can give different results: 30 days equal a month, but give another date when added to one.
 pub(crate) fn has_variants(ty: DataType) -> bool {
     !is_invertible(ty) || ty.contains(&|part| is_float(part) || matches!(part, DataType::Vector(_)))
-}
-
-pub(crate) fn is_float(ty: DataType) -> bool {
-    matches!(ty, DataType::Float32 | DataType::Float64)
 }
 
 impl Expr {

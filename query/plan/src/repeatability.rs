@@ -1,6 +1,7 @@
 //! Whether a plan returns the same rows each time it runs on the same data. Only such a plan may be evaluated more than once.
 
 use crate::optimizer::is_volatile;
+use crate::types::internal::is_float;
 use crate::{AggregateFunction, DataType, Expr, FrameBound, FrameUnits, Node, Plan, WindowCall, WindowFunction, keys};
 
 /// How the results of two runs can differ, from the strongest guarantee. The order of the rows is not part of the result.
@@ -81,7 +82,7 @@ pub(crate) fn aggregate_depends_on_order(function: AggregateFunction, args: &[Ex
     match function {
         F::Count | F::RegrCount | F::ApproxDistinct | F::BoolAnd | F::BoolOr | F::BitAnd | F::BitOr | F::BitXor => false,
         F::Min | F::Max | F::Median | F::PercentileCont | F::PercentileDisc => has_spellings(ty),
-        F::Sum | F::Avg => ty.contains(&keys::is_float),
+        F::Sum | F::Avg => ty.contains(&is_float),
         // The others round at each step, pick a row or collect rows. Their ORDER BY may have ties.
         _ => true,
     }

@@ -3,11 +3,11 @@
 //! Where it can, it fails in its outermost [`Expr::Cast`]. A write operator evaluates that one itself, and names the column and the row.
 
 use stoa_plan::functions::{Function, JsonFunction, MySqlFunction, NumberFunction};
+use stoa_plan::types::internal::is_float;
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, Value};
 
 use super::json::extract_text;
 use super::labels::is_bit;
-use super::mysql::is_float;
 use super::nodes::{call, folded, is_temporal, plain_text, string};
 use super::{CastDialect, CastRules};
 use crate::{Result, drops_fields};

@@ -3,7 +3,7 @@
 //! `digits` is the fractional seconds precision of a time, which decides how it is printed and converted to a number.
 
 use stoa_plan::functions::{Function, MySqlFunction, MySqlTimeFunction as F, NumberFunction, TextFunction};
-use stoa_plan::types::internal::sql_type;
+use stoa_plan::types::internal::{is_float, sql_type};
 use stoa_plan::{DataType, Expr, Literal, Value};
 
 use super::assignment::{WHOLE, if_equal};
@@ -34,10 +34,6 @@ pub fn apply(function: F, args: Vec<Expr>, ty: DataType) -> Expr {
 #[must_use]
 pub fn is_readable(ty: DataType) -> bool {
     is_text(ty) || ty.is_numeric()
-}
-
-pub(super) fn is_float(ty: DataType) -> bool {
-    matches!(ty, DataType::Float32 | DataType::Float64)
 }
 
 impl CastRules {

@@ -3,6 +3,7 @@
 mod choices;
 mod lists;
 
+use stoa_plan::types::internal::is_float;
 use stoa_plan::{BinaryOp, DataType, Expr};
 
 pub(super) use self::choices::choice;
@@ -73,10 +74,6 @@ impl Conversions<'_> {
         let [left, right] = pair(prepared(self, vec![left, right], Purpose::of(op).unwrap_or(Purpose::Equality))?)?;
         common_type::comparison(op, left, right)
     }
-}
-
-pub(super) fn is_float(ty: DataType) -> bool {
-    matches!(ty, DataType::Float32 | DataType::Float64)
 }
 
 /// `value [NOT] IN (items)`. No item affects how another is compared, so those that convert the value differently form separate lists.

@@ -1,17 +1,18 @@
 //! Overflow of DOUBLE arithmetic, which is an error in MySQL.
 //!
-//! Only constants, conditions, result columns and the values that a statement stores are checked. A check of every operator would hide the
+//! Only constants, conditions, result columns and the values that a statement stores are checked. A check in other places would hide the
 //! forms that band joins, fused aggregation and materialized views match.
 
 use stoa_plan::functions::{Function, MySqlFunction, NumberFunction};
 use stoa_plan::optimizer::is_volatile;
+use stoa_plan::types::internal::is_float;
 use stoa_plan::{BinaryOp, DataType, Expr, Literal, Node, Plan, Value};
 
 use super::has_all_conversions;
 use crate::bind::literals::cast_later;
 use crate::bind::operators::balanced;
 use crate::bind::scope::{Scope, Visible};
-use crate::bind::{Conversions, Queries};
+use crate::bind::{Conversions, Queries, boolean};
 
 const FINITE: Function = Function::MySql(MySqlFunction::FiniteOrError);
 
@@ -32,16 +33,14 @@ pub(super) fn checked_constant(rules: &Conversions<'_>, result: Expr) -> Expr {
     if overflows && has_all_conversions(rules) { call(FINITE, result) } else { result }
 }
 
-/// Makes arithmetic in a statement that modifies rows fail if finite columns give infinity. Other values are unchanged.
-pub(in crate::bind) fn checked_for_table(rules: &Conversions<'_>, value: Expr) -> Expr {
-    let is_arithmetic = matches!(value, Expr::Binary { ty: DataType::Float64, .. });
-    if !is_arithmetic || !rules.settings.changes || !has_all_conversions(rules) {
+/// Checks the arithmetic in a value that a statement stores.
+pub(in crate::bind) fn checked_for_table(rules: &Conversions<'_>, mut value: Expr) -> Expr {
+    if !rules.settings.changes || !has_all_conversions(rules) {
         return value;
     }
-    // Only operators are cheap and safe to evaluate twice.
-    let mut is_plain = true;
-    value.walk(&mut |part| is_plain &= !matches!(part, Expr::Function { .. } | Expr::Case { .. } | Expr::Lambda(_)));
-    if is_plain { checked(value) } else { call(FINITE, value) }
+    check_arithmetic(&mut value, |_| false);
+    // It cannot be evaluated twice.
+    if is_arithmetic(&value) && is_volatile(&value) { call(FINITE, value) } else { value }
 }
 
 /// Checks the arithmetic in the select lists that give the result of a query.
@@ -52,11 +51,10 @@ pub(in crate::bind) fn check_result(rules: &Conversions<'_>, plan: &mut Plan) {
     let mut pending: Vec<&mut Plan> = vec![plan];
     while let Some(plan) = pending.pop() {
         match &mut plan.node {
-            Node::Project { exprs, .. } => {
-                for (_, value) in exprs {
-                    if matches!(value, Expr::Binary { ty: DataType::Float64, .. }) && !is_volatile(value) {
-                        *value = checked(value.clone());
-                    }
+            Node::Project { input, exprs } => {
+                exprs.iter_mut().for_each(|(_, value)| check_arithmetic(value, |_| false));
+                if matches!(input.node, Node::Project { .. }) {
+                    pending.push(input);
                 }
             }
             Node::Sort { input, .. } | Node::Limit { input, .. } => pending.push(input),
@@ -81,17 +79,51 @@ pub(in crate::bind) fn checked_condition(rules: &Conversions<'_>, mut condition:
         let table = |id| joined.iter().find(|column| column.value.as_column() == Some(id)).map(|column| &column.table);
         part.columns().windows(2).any(|pair| table(pair[0]) != table(pair[1]))
     };
-    let mut pending: Vec<&mut Expr> = vec![&mut condition];
+    let is_inequality =
+        |part: &Expr| matches!(part, Expr::Binary { op: BinaryOp::Lt | BinaryOp::LtEq | BinaryOp::Gt | BinaryOp::GtEq, .. });
+    check_arithmetic(&mut condition, |part| is_inequality(part) && joins_tables(part));
+    condition
+}
+
+fn is_arithmetic(value: &Expr) -> bool {
+    matches!(value, Expr::Binary { ty: DataType::Float64, .. })
+}
+
+/// Whether a value is the result of [`checked`].
+fn is_checked(value: &Expr) -> bool {
+    let Expr::Case { branches, otherwise: Some(result), .. } = value else { return false };
+    let [(_, Expr::Function { function: FINITE, args, .. })] = &branches[..] else { return false };
+    is_arithmetic(result) && args.iter().all(is_arithmetic)
+}
+
+/// Checks all arithmetic in a value that can overflow and can be evaluated twice.
+fn check_arithmetic(value: &mut Expr, is_exempt: impl Fn(&Expr) -> bool) {
+    let mut pending = vec![value];
     while let Some(part) = pending.pop() {
-        let is_inequality =
-            matches!(part, Expr::Binary { op: BinaryOp::Lt | BinaryOp::LtEq | BinaryOp::Gt | BinaryOp::GtEq, .. });
-        if matches!(part, Expr::Binary { ty: DataType::Float64, .. }) && !largest(part).is_finite() && !is_volatile(part) {
+        if is_arithmetic(part) && !largest(part).is_finite() && !is_volatile(part) {
             *part = checked(part.clone());
-        } else if !is_inequality || !joins_tables(part) {
+            // Only this copy gets the checks of the operands, which keeps the size polynomial.
+            if let Expr::Case { otherwise: Some(result), .. } = part {
+                pending.extend(operands(result));
+            }
+        } else if !is_checked(part) && !is_exempt(part) {
             pending.extend(part.children_mut());
         }
     }
-    condition
+}
+
+/// The inputs of a tree of arithmetic operators. A divisor is one too, because its overflow gives a finite quotient.
+fn operands(arithmetic: &mut Expr) -> Vec<&mut Expr> {
+    let (mut found, mut pending) = (vec![], vec![arithmetic]);
+    while let Some(part) = pending.pop() {
+        if !is_arithmetic(part) {
+            found.push(part);
+        } else if let Expr::Binary { op, left, right, .. } = part {
+            pending.push(left);
+            if matches!(op, BinaryOp::Div | BinaryOp::Mod) { &mut found } else { &mut pending }.push(right);
+        }
+    }
+    found
 }
 
 /// An upper bound for the absolute value of a number whose inputs are finite.
@@ -112,17 +144,15 @@ fn largest(value: &Expr) -> f64 {
     }
 }
 
-/// Fails where finite columns give infinity. The value is evaluated twice.
-fn checked(value: Expr) -> Expr {
-    let mut tests = vec![size_is(BinaryOp::Eq, &value)];
-    value.walk(&mut |part| {
-        if let Expr::Column(_, DataType::Float32 | DataType::Float64) = part {
-            tests.push(size_is(BinaryOp::IsDistinctFrom, &cast_later(part.clone(), DataType::Float64)));
-        }
-    });
-    let Some(overflows) = balanced(BinaryOp::And, tests) else { return value };
+/// Fails where finite operands give infinity, or NaN by way of infinity. The value is evaluated twice.
+fn checked(mut value: Expr) -> Expr {
+    let floats = operands(&mut value).into_iter().filter(|operand| is_float(operand.data_type()));
+    let are_finite = floats.map(|operand| size_is(BinaryOp::Lt, &cast_later(operand.clone(), DataType::Float64))).collect();
+    let right = Box::new(balanced(BinaryOp::And, are_finite).unwrap_or_else(|| boolean(true)));
+    // NaN is greater than infinity.
+    let left = Box::new(size_is(BinaryOp::GtEq, &value));
     Expr::Case {
-        branches: vec![(overflows, call(FINITE, value.clone()))],
+        branches: vec![(Expr::Binary { op: BinaryOp::And, left, right, ty: DataType::Bool }, call(FINITE, value.clone()))],
         otherwise: Some(Box::new(value)),
         ty: DataType::Float64,
     }

@@ -10,10 +10,10 @@ mod numeric;
 mod patterns;
 
 use stoa_plan::functions::{Function, MySqlFunction, Volatility};
+use stoa_plan::types::internal::is_float;
 use stoa_plan::{DataType, Expr};
 
 use crate::SqlError;
-use crate::bind::comparison::is_float;
 use crate::bind::literals::{cast, folded, plain_text};
 
 pub(in crate::bind) use patterns::regex_operand;
