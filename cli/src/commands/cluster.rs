@@ -126,7 +126,7 @@ impl Record {
         let node = |name: String| Node { name, address: None, mysql: None, console: None, flight: None, pid: None };
         let mut nodes: Vec<Node> = (1..=coordinators).map(|n| node(format!("coordinator{n}"))).collect();
         nodes.extend((1..=leaves).map(|n| node(format!("leaf{n}"))));
-        Ok(Record { secret: bytes.iter().map(|b| format!("{b:02x}")).collect(), compatibility: None, nodes })
+        Ok(Record { secret: stoa_plan::types::internal::to_hex(&bytes, false), compatibility: None, nodes })
     }
 
     fn coordinators(&self) -> impl Iterator<Item = &Node> {

@@ -123,7 +123,7 @@ impl TableDef {
     pub fn described_schema(&self) -> SchemaRef {
         let field = |(ordinal, c): (usize, &ColumnDef)| {
             let initial = self.layout.columns.get(ordinal).and_then(|stored| stored.initial.as_ref());
-            let default = initial.map(|blob| (DEFAULT.to_owned(), blob.iter().map(|byte| format!("{byte:02x}")).collect()));
+            let default = initial.map(|blob| (DEFAULT.to_owned(), stoa_types::internal::to_hex(blob, false)));
             let computed = self.computed(ordinal).map(|computed| (COMPUTED.to_owned(), computed.described()));
             let metadata = [(SQL_TYPE.to_owned(), c.sql_type.clone())].into_iter().chain(default).chain(computed);
             Field::new(&c.name, c.ty.clone(), c.nullable).with_metadata(metadata.collect())

@@ -279,6 +279,6 @@ pub fn bound_text(bound: &Datum, ty: &DataType) -> String {
         (Datum::Int(v), _) => v.to_string(),
         (Datum::Float(v), _) => v.to_string(),
         (Datum::Bytes(v), DataType::Utf8View) => String::from_utf8_lossy(v).into_owned(),
-        (Datum::Bytes(v), _) => v.iter().map(|byte| format!("{byte:02x}")).collect(),
+        (Datum::Bytes(v), _) => stoa_types::internal::to_hex(v, false),
     }
 }

@@ -2,8 +2,6 @@
 //!
 //! A value outside the calendar becomes text that no cast accepts, so it is an error only where it is loaded.
 
-use std::fmt::Write;
-
 use arrow::datatypes::DataType as Arrow;
 use arrow::temporal_conversions::timestamp_s_to_datetime;
 use num_bigint::BigInt;
@@ -82,11 +80,7 @@ pub(crate) fn decimal_text(unscaled: &[u8], scale: i64) -> Option<String> {
 
 /// The prefix keeps a numeric column from taking the digits for a number.
 pub(crate) fn bytes_text(bytes: &[u8]) -> String {
-    bytes.iter().fold("\\x".to_owned(), |mut text, byte| {
-        // Writing to a string cannot fail.
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
+    "\\x".to_owned() + &stoa_plan::types::internal::to_hex(bytes, false)
 }
 
 /// Whether a column needs to know the unit of an integer.

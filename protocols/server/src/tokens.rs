@@ -1,7 +1,6 @@
 //! Logins that clients repeat by a random token in place of a password: those of the console and of Arrow Flight SQL.
 
 use std::collections::HashMap;
-use std::fmt::Write as _;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -67,10 +66,7 @@ impl<T> Tokens<T> {
 
 /// 256 random bits.
 fn token() -> String {
-    rand::random::<[u8; 32]>().iter().fold(String::with_capacity(64), |mut token, byte| {
-        let _ = write!(token, "{byte:02x}");
-        token
-    })
+    stoa_plan::types::internal::to_hex(&rand::random::<[u8; 32]>(), false)
 }
 
 #[cfg(test)]

@@ -2,5 +2,4 @@
 
 pub use crate::binary_values::detached;
 pub use crate::cast_rules::{CastDialect, CastRules, Misfit, json, labels, mysql, nodes, vectors};
-pub use crate::hash::encoding::push_hex;
 pub use crate::number::round::POWERS_OF_TEN;

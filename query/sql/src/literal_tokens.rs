@@ -42,7 +42,7 @@ pub(crate) fn literal(literal: &Literal) -> Option<Vec<Token>> {
         }
         (Value::Str(v), DataType::Uuid) => cast(v.clone(), DataType::Uuid)?,
         (Value::Str(v), _) => vec![Token::SingleQuotedString(v.clone())],
-        (Value::Bytes(v), _) => vec![Token::HexStringLiteral(v.iter().map(|b| format!("{b:02X}")).collect())],
+        (Value::Bytes(v), _) => vec![Token::HexStringLiteral(stoa_plan::types::internal::to_hex(v, true))],
         (Value::Interval { months, days, nanos }, _) => {
             let (seconds, micros) = (nanos.div_euclid(1_000_000_000), nanos.rem_euclid(1_000_000_000) / 1000);
             typed("INTERVAL", format!("{months} months {days} days {seconds} seconds {micros} microseconds"))

@@ -10,10 +10,10 @@ use arrow::compute::{CastOptions, cast, cast_with_options};
 use arrow::datatypes::{DataType, Date32Type, TimeUnit, TimestampMicrosecondType};
 use arrow::error::ArrowError;
 use arrow::util::display::FormatOptions;
-use stoa_functions::internal::push_hex;
 use stoa_kernels::internal::bytes::{self, Chunk};
 use stoa_kernels::internal::views::bytes_of;
 use stoa_kernels::views::INLINE;
+use stoa_plan::types::internal::push_hex;
 
 use crate::printable;
 

@@ -1,11 +1,10 @@
 //! Nested values as compact JSON. Structs and maps are objects; scalars are written as by `to_json`.
 
-use std::fmt::Write;
-
 use arrow::array::{Array, ArrayRef, AsArray, BinaryArray, StringViewArray};
 use arrow::buffer::{NullBuffer, OffsetBuffer};
 use arrow::datatypes::DataType as Arrow;
 use stoa_plan::DataType;
+use stoa_plan::types::internal::push_hex;
 
 use super::{Conversion, field_values};
 use crate::arguments::{Argument, Arguments};
@@ -156,8 +155,6 @@ fn write_bytes(bytes: &[u8], out: &mut String) {
         return quote(text, out);
     }
     out.extend(["\"\\", HEX_PREFIX]);
-    for byte in bytes {
-        let _ = write!(out, "{byte:02x}");
-    }
+    push_hex(bytes, false, out);
     out.push('"');
 }

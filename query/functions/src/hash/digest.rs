@@ -5,8 +5,8 @@ use arrow::datatypes::Int64Type;
 use md5::{Digest, Md5};
 use sha1::Sha1;
 use sha2::{Sha224, Sha256, Sha384, Sha512};
+use stoa_plan::types::internal::push_hex;
 
-use super::encoding::push_hex;
 use crate::arguments::Arguments;
 use crate::{Result, refused};
 

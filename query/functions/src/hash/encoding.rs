@@ -5,6 +5,7 @@ use arrow::datatypes::{DataType, Int64Type};
 use base64::Engine;
 use base64::alphabet;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
+use stoa_plan::types::internal::push_hex;
 
 use super::charset::Charset;
 use crate::arguments::{Argument, Arguments};
@@ -34,18 +35,6 @@ impl<'a> Encoding<'a> {
             _ if let Some(charset) = name.strip_prefix("charset ") => Charset::named(charset).map(Encoding::Text),
             _ => refused(format!("unknown encoding '{name}': use hex or base64")),
         }
-    }
-}
-
-/// Appends two hexadecimal digits for each byte.
-pub fn push_hex(bytes: &[u8], capitals: bool, out: &mut String) {
-    let digits = if capitals { b"0123456789ABCDEF" } else { b"0123456789abcdef" };
-    for piece in bytes.chunks(32) {
-        let mut text = [0; 64];
-        for (pair, byte) in text.as_chunks_mut().0.iter_mut().zip(piece) {
-            *pair = [digits[usize::from(byte >> 4)], digits[usize::from(byte & 15)]];
-        }
-        out.push_str(std::str::from_utf8(&text[..2 * piece.len()]).unwrap_or_default());
     }
 }
 

@@ -175,7 +175,7 @@ fn text(literal: &Literal) -> String {
         (Value::Decimal(value), DataType::Decimal { scale, .. }) if scale > 0 => decimal(*value, scale.unsigned_abs()),
         (Value::Decimal(value), _) => value.to_string(),
         (Value::Str(value), _) => format!("'{}'", value.replace('\'', "''")),
-        (Value::Bytes(value), _) => format!("X'{}'", value.iter().map(|b| format!("{b:02X}")).collect::<String>()),
+        (Value::Bytes(value), _) => format!("X'{}'", crate::types::internal::to_hex(value, true)),
         (Value::Interval { months, days, nanos }, _) => format!("INTERVAL {months} months {days} days {nanos} ns"),
         (Value::List(entries), DataType::Map(_)) => format!("MAP {{{}}}", items(entries, std::iter::repeat(literal.ty))),
         (Value::List(values), ty) => format!("[{}]", items(values, ty.element().into_iter().cycle())),

@@ -1,9 +1,9 @@
 //! Statements in MySQL's dialect, written as Stoa reads them.
 
-use std::fmt::Write as _;
 use std::ops::Range;
 
 use stoa_admin::backquote_identifier;
+use stoa_plan::types::internal::push_hex;
 
 use super::{MySqlPart, MySqlStatement, MySqlToken};
 use crate::dialect::StoredSql;
@@ -157,10 +157,7 @@ fn put(out: &mut String, token: &MySqlToken<'_>) {
         }
         MySqlToken::Bytes(bytes) => {
             out.push_str("X'");
-            for byte in bytes {
-                // Writing to memory does not fail.
-                let _ = write!(out, "{byte:02X}");
-            }
+            push_hex(bytes, true, out);
             out.push('\'');
         }
         MySqlToken::Symbol(symbol) => out.push(char::from(*symbol)),
