@@ -270,10 +270,7 @@ pub(super) fn last_fragment(query: &Query) -> Option<NodeId> {
 
 /// Whether a plan must wait for a scalar subquery, and so for all earlier subplans.
 fn reads_value(plan: &Plan, subplan: &Subplan) -> bool {
-    let SubplanKind::Scalar(parameter) = subplan.kind else { return false };
-    let mut reads = false;
-    plan.walk(&mut |node| reads |= node.expressions().iter().any(|expr| expr.has_parameter(|id| id == parameter)));
-    reads
+    matches!(subplan.kind, SubplanKind::Scalar(parameter) if plan.has_parameter(|id| id == parameter))
 }
 
 impl Fragments for QueryOnLeaves<'_> {

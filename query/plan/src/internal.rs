@@ -10,7 +10,7 @@ pub use crate::message::MessageAttribute;
 pub use crate::optimizer::estimate::CommonValues;
 pub use crate::optimizer::estimate::sampled::{SAMPLE_ROWS, SampleRequest, Sampled};
 pub use crate::optimizer::limit_pushdown::page_bounds;
-pub use crate::optimizer::predicates::{into_conjuncts, operands};
+pub use crate::optimizer::predicates::{into_conjuncts, operands, operands_mut};
 pub use crate::optimizer::replan::{Basis, Feedback, Observed, Replanner, find as find_node};
 pub use crate::repeatability::has_volatile_calls;
 pub use crate::unnest::guards::guard_subqueries;

@@ -19,6 +19,14 @@ impl Plan {
         }
     }
 
+    /// Whether this node or one below it reads a parameter that passes a test.
+    #[doc(hidden)]
+    pub fn has_parameter(&self, test: impl Fn(ParameterId) -> bool) -> bool {
+        let mut found = false;
+        self.walk(&mut |node| found |= node.expressions().into_iter().any(|expr| expr.has_parameter(&test)));
+        found
+    }
+
     /// Replaces the parameters that have a value with literals, in this node and those below it.
     pub fn inline_parameters(&mut self, value: &dyn Fn(ParameterId) -> Option<Literal>) {
         let mut replace = |expr: &mut Expr| {

@@ -8,6 +8,7 @@ use std::sync::{Arc, OnceLock};
 use stoa_columnstore::internal::{CollatedFilter, KeyRanges};
 use stoa_columnstore::{Datum, Predicate, value_hash};
 use stoa_kernels::hash::combine;
+use stoa_plan::internal::operands;
 use stoa_plan::types::KeyColumn;
 use stoa_plan::{BinaryOp, Collation, DataType, Expr, Scan, ScanColumn};
 
@@ -139,18 +140,6 @@ pub(super) fn distinct<T: Ord>(mut values: Vec<T>) -> Vec<T> {
     values.sort_unstable();
     values.dedup();
     values
-}
-
-/// The operands of nested ANDs or ORs.
-fn operands(expr: &Expr, of: BinaryOp) -> Vec<&Expr> {
-    let (mut open, mut found) = (vec![expr], vec![]);
-    while let Some(expr) = open.pop() {
-        match expr {
-            Expr::Binary { op, left, right, .. } if *op == of => open.extend([&**right, &**left]),
-            _ => found.push(expr),
-        }
-    }
-    found
 }
 
 /// Finds the conditions in filters. Their errors are left to their evaluation.

@@ -3,6 +3,7 @@
 use std::cmp::Ordering;
 
 use super::normalize::value;
+use crate::optimizer::predicates::operands;
 use crate::{BinaryOp as B, DataType, Expr, UnaryOp, Value};
 
 /// Bounds the time of a proof: nested AND and OR can take exponentially many steps.
@@ -73,18 +74,6 @@ impl Prover {
             _ => false,
         }
     }
-}
-
-/// The operands of a chain of one operator.
-fn operands(expr: &Expr, of: B) -> Vec<&Expr> {
-    let (mut found, mut pending) = (vec![], vec![expr]);
-    while let Some(expr) = pending.pop() {
-        match expr {
-            Expr::Binary { op, left, right, .. } if *op == of => pending.extend([&**right, &**left]),
-            _ => found.push(expr),
-        }
-    }
-    found
 }
 
 /// Whether `x known a` implies `x wanted b`, given the order of `a` and `b`.

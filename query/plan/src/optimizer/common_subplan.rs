@@ -23,7 +23,7 @@ pub fn run(query: &mut Query, estimator: &mut Estimator<'_>) {
         estimator.remember(next, &plan);
         let constants = query.subplans.iter().take_while(|subplan| is_constant(subplan)).count();
         let last_input =
-            query.subplans.iter().rposition(|subplan| scalar(subplan).is_some_and(|id| reads(&plan, |own| own == id)));
+            query.subplans.iter().rposition(|subplan| scalar(subplan).is_some_and(|id| plan.has_parameter(|own| own == id)));
         let at = last_input.map_or(0, |at| at + 1).max(constants);
         query.subplans.insert(at, Subplan { kind: SubplanKind::Shared(next), plan });
         next += 1;
@@ -88,18 +88,11 @@ fn is_constant(subplan: &Subplan) -> bool {
     scalar(subplan).is_some() && matches!(subplan.plan.node, Node::Values(_))
 }
 
-/// Whether a plan reads a parameter that passes a test.
-fn reads(plan: &Plan, test: impl Fn(ParameterId) -> bool) -> bool {
-    let mut found = false;
-    plan.walk(&mut |node| found |= node.expressions().into_iter().any(|expr| expr.has_parameter(&test)));
-    found
-}
-
 /// Whether a plan calls no volatile function, and needs nothing that runs before but scalar subplans.
 fn is_shareable(plan: &Plan, scalars: &[ParameterId]) -> bool {
     let mut reads_subplan = false;
     plan.walk(&mut |node| reads_subplan |= matches!(node.node, Node::SubplanScan(_)));
-    !reads_subplan && !has_volatile_calls(plan) && !reads(plan, |id| !scalars.contains(&id))
+    !reads_subplan && !has_volatile_calls(plan) && !plan.has_parameter(|id| !scalars.contains(&id))
 }
 
 /// Puts scans of a shared subplan in the place of every plan that is `shared`; the first of them becomes the subplan.

@@ -40,6 +40,19 @@ pub fn operands(expr: &Expr, operator: BinaryOp) -> Vec<&Expr> {
     found
 }
 
+/// As [`operands`], for changing them.
+pub fn operands_mut(expr: &mut Expr, of: BinaryOp) -> Vec<&mut Expr> {
+    let (mut open, mut found) = (vec![expr], vec![]);
+    while let Some(expr) = open.pop() {
+        if !matches!(expr, Expr::Binary { op, .. } if *op == of) {
+            found.push(expr);
+        } else if let Expr::Binary { left, right, .. } = expr {
+            open.extend([&mut **right, &mut **left]);
+        }
+    }
+    found
+}
+
 /// `a AND b AND ...`; `None` of nothing.
 pub fn conjunction(parts: impl IntoIterator<Item = Expr>) -> Option<Expr> {
     parts.into_iter().reduce(|a, b| binary(BinaryOp::And, a, b))

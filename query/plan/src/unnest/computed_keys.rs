@@ -6,7 +6,7 @@
 use super::identity::extend;
 use super::{Unnester, column, free_columns, outer_columns};
 use crate::barrier::may_fail_by_row;
-use crate::optimizer::predicates::is_volatile;
+use crate::optimizer::predicates::{is_volatile, operands_mut};
 use crate::{BinaryOp, ColumnId, Expr, Field, Join, Node};
 
 impl Unnester<'_> {
@@ -44,17 +44,15 @@ fn computed_keys<'e>(predicate: &'e mut Expr, outer: &[ColumnId]) -> Vec<&'e mut
             && !is_volatile(expr)
             && !may_fail_by_row(expr)
     };
-    let (mut keys, mut parts) = (vec![], vec![predicate]);
-    while let Some(part) = parts.pop() {
-        match part {
-            Expr::Binary { op: BinaryOp::And, left, right, .. } => parts.extend([&mut **right, &mut **left]),
-            Expr::Binary { op: BinaryOp::Eq, left, right, .. } if left.data_type() == right.data_type() => {
-                let (key, inner) = if reads(left, true) { (left, right) } else { (right, left) };
-                if key.as_column().is_none() && reads(key, true) && reads(inner, false) {
-                    keys.push(&mut **key);
-                }
+    let mut keys = vec![];
+    for part in operands_mut(predicate, BinaryOp::And) {
+        if let Expr::Binary { op: BinaryOp::Eq, left, right, .. } = part
+            && left.data_type() == right.data_type()
+        {
+            let (key, inner) = if reads(left, true) { (left, right) } else { (right, left) };
+            if key.as_column().is_none() && reads(key, true) && reads(inner, false) {
+                keys.push(&mut **key);
             }
-            _ => {}
         }
     }
     keys

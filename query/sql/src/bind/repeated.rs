@@ -2,6 +2,7 @@
 //!
 //! Conditions that differ only in their literals are either repeated or not. A plan is valid for the statements that agree in this.
 
+use stoa_plan::internal::operands_mut;
 use stoa_plan::{BinaryOp, Expr, ParameterId, Query};
 
 use crate::parameters::{Conversion, FIRST, Operand, Record, Repetition};
@@ -11,7 +12,7 @@ impl Record {
     pub(super) fn merge_repeated(&mut self, query: &mut Query) {
         for plan in query.plans_mut() {
             plan.walk_mut(&mut |node| {
-                for conjunct in node.expressions_mut().into_iter().flat_map(|expr| operands(expr, BinaryOp::And)) {
+                for conjunct in node.expressions_mut().into_iter().flat_map(|expr| operands_mut(expr, BinaryOp::And)) {
                     if self.lifted.len() > 1 && matches!(conjunct, Expr::Binary { op: BinaryOp::Or, .. }) {
                         self.merge_in_branches(conjunct);
                     }
@@ -21,8 +22,8 @@ impl Record {
     }
 
     fn merge_in_branches(&mut self, or: &mut Expr) {
-        let conditions = |branch| Vec::from_iter(operands(branch, BinaryOp::And).into_iter().map(Condition::new));
-        let mut branches = Vec::from_iter(operands(or, BinaryOp::Or).into_iter().map(conditions));
+        let conditions = |branch| Vec::from_iter(operands_mut(branch, BinaryOp::And).into_iter().map(Condition::new));
+        let mut branches = Vec::from_iter(operands_mut(or, BinaryOp::Or).into_iter().map(conditions));
         let Some((first, others)) = branches.split_first_mut() else { return };
         for condition in first.iter().filter(|condition| !condition.parameters.is_empty()) {
             let alike = others.iter_mut().map(|branch| branch.iter_mut().find(|own| own.outline == condition.outline));
@@ -65,17 +66,4 @@ impl Condition<'_> {
         });
         Condition { expr, outline, parameters }
     }
-}
-
-/// The operands of nested ANDs or ORs.
-fn operands(expr: &mut Expr, of: BinaryOp) -> Vec<&mut Expr> {
-    let (mut open, mut found) = (vec![expr], vec![]);
-    while let Some(expr) = open.pop() {
-        if !matches!(expr, Expr::Binary { op, .. } if *op == of) {
-            found.push(expr);
-        } else if let Expr::Binary { left, right, .. } = expr {
-            open.extend([&mut **right, &mut **left]);
-        }
-    }
-    found
 }

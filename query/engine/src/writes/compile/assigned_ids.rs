@@ -1,6 +1,7 @@
 //! Recognizes updates that assign an auto-increment column its own value: `SET id = id`, or `SET id = s.id` under `ON t.id = s.id`.
 
 use stoa_columnstore::TableDef;
+use stoa_plan::internal::operands;
 use stoa_plan::{BinaryOp, ColumnId, Expr, Join, Node, Plan, Query, Value};
 
 use crate::writes::numbers;
@@ -65,12 +66,9 @@ impl Lineage<'_> {
     /// Whether two columns are equal after a join, unless it has padded one with NULL.
     fn equates(&self, join: &Join, a: ColumnId, b: ColumnId) -> bool {
         let mut pairs = Vec::from_iter(join.on.iter().map(|(left, right)| (left, right)));
-        let mut conjuncts = Vec::from_iter(&join.residual);
-        while let Some(conjunct) = conjuncts.pop() {
-            match conjunct {
-                Expr::Binary { op: BinaryOp::And, left, right, .. } => conjuncts.extend([&**left, &**right]),
-                Expr::Binary { op: BinaryOp::Eq, left, right, .. } => pairs.extend([(&**left, &**right), (&**right, &**left)]),
-                _ => {}
+        for conjunct in join.residual.iter().flat_map(|residual| operands(residual, BinaryOp::And)) {
+            if let Expr::Binary { op: BinaryOp::Eq, left, right, .. } = conjunct {
+                pairs.extend([(&**left, &**right), (&**right, &**left)]);
             }
         }
         let key = |expr: &Expr, side: &Plan| {
