@@ -2,7 +2,7 @@
 
 mod charset;
 mod digest;
-pub(crate) mod encoding;
+mod encoding;
 mod keys;
 
 use std::fmt::Write;

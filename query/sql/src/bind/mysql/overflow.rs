@@ -98,8 +98,8 @@ fn is_checked(value: &Expr) -> bool {
 
 /// Checks all arithmetic in a value that can overflow and can be evaluated twice.
 fn check_arithmetic(value: &mut Expr, is_exempt: impl Fn(&Expr) -> bool) {
-    let mut pending = vec![value];
-    while let Some(part) = pending.pop() {
+    let (mut first, mut pending) = (Some(value), vec![]);
+    while let Some(part) = first.take().or_else(|| pending.pop()) {
         if is_arithmetic(part) && !largest(part).is_finite() && !is_volatile(part) {
             *part = checked(part.clone());
             // Only this copy gets the checks of the operands, which keeps the size polynomial.
