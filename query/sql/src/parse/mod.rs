@@ -54,7 +54,7 @@ use sqlparser::tokenizer::{Token, TokenWithSpan};
 use stoa_error::Cause;
 
 use crate::token::{self, Evaluate, Lines, on_deep_stack};
-use crate::{Access, MaterializedViewStatement, QueryText, Recycle, Source, SqlError, Statement, rewrite, variables};
+use crate::{Access, Dialect, MaterializedViewStatement, QueryText, Recycle, Source, SqlError, Statement, rewrite, variables};
 
 use cursor::Cursor;
 pub use session::with_arguments;
@@ -255,6 +255,9 @@ fn no_statement(token: &TokenWithSpan, first: &str) -> SqlError {
     let message = match &token.token {
         Token::Word(_) if OTHER_STATEMENTS.contains(&first) => {
             return SqlError::unsupported(format!("the statement {first}")).placed(token.span.start);
+        }
+        Token::Word(word) if Dialect::of_call(&word.value).is_some() => {
+            "a dialect comment must be at the very start of the SQL text, and applies to all its statements".to_owned()
         }
         Token::Word(word) => match crate::error::nearest(first, STATEMENTS.into_iter()) {
             Some(near) => format!("syntax error at or near '{}'; did you mean {near}?", word.value),
