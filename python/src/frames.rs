@@ -102,6 +102,10 @@ impl ExternalTable for Frame {
         Some(self.schema.fields().iter().map(|field| native_type(field)).collect())
     }
 
+    fn wide_decimals(&self) -> Vec<usize> {
+        stoa_files::internal::wide_decimals(&self.schema)
+    }
+
     fn open_as(&self, columns: Vec<ColumnRequest>, _: Option<&Scan>) -> stoa_exec::Result<Box<dyn ExternalRows>> {
         let first = self.first.lock().take();
         let reader = match (first, &self.again) {

@@ -45,6 +45,12 @@ pub trait ExternalTable: Send + Sync {
         None
     }
 
+    /// The positions of the TEXT columns that hold decimals too wide for DECIMAL.
+    #[doc(hidden)]
+    fn wide_decimals(&self) -> Vec<usize> {
+        vec![]
+    }
+
     /// As [`ExternalTable::open_for`], with the type in which each column is read.
     ///
     /// # Errors

@@ -60,10 +60,7 @@ impl Stored {
 
     /// Whether it has 256-bit decimals, for which SQL has no type.
     pub fn is_wide_decimal(&self) -> bool {
-        match self.field.data_type() {
-            ArrowType::Dictionary(_, values) => matches!(**values, ArrowType::Decimal256(..)),
-            ty => matches!(ty, ArrowType::Decimal256(..)),
-        }
+        crate::foreign::is_wide_decimal(self.field.data_type())
     }
 
     /// Its type without `native_types`. Lists, structures and maps are JSON, and what has no type is a text.

@@ -29,6 +29,21 @@ pub fn sql_type(field: &Field) -> DataType {
     }
 }
 
+/// Whether a column has 256-bit decimals, for which SQL has no type.
+pub(crate) fn is_wide_decimal(ty: &Arrow) -> bool {
+    match ty {
+        Arrow::Dictionary(_, values) => is_wide_decimal(values),
+        Arrow::RunEndEncoded(_, values) => is_wide_decimal(values.data_type()),
+        ty => matches!(ty, Arrow::Decimal256(..)),
+    }
+}
+
+/// The positions of the columns that have such decimals.
+#[must_use]
+pub fn wide_decimals(schema: &Schema) -> Vec<usize> {
+    (0..schema.fields().len()).filter(|at| is_wide_decimal(schema.field(*at).data_type())).collect()
+}
+
 /// The values as the engine reads them for a column of [`sql_type`]: instants are in UTC, and have no zone.
 ///
 /// # Errors

@@ -13,6 +13,7 @@ pub use crate::delimited::{
     may_group_with_points, spacing,
 };
 pub use crate::filter::Bounds;
+pub use crate::foreign::wide_decimals;
 pub use crate::input::{TextStorage, decompressed, is_compressed, open_text};
 pub use crate::interchange::{assign, export_instants};
 pub use crate::json::framing::{Arrays, Cursor as JsonCursor, Frame, Framing, Scope, indent};

@@ -84,6 +84,10 @@ impl ExternalTable for Morsels {
         Some(self.native.clone())
     }
 
+    fn wide_decimals(&self) -> Vec<usize> {
+        self.batches.first().map(|batch| stoa_files::internal::wide_decimals(batch.schema_ref())).unwrap_or_default()
+    }
+
     fn open_as(&self, columns: Vec<ColumnRequest>, _: Option<&Scan>) -> stoa_exec::Result<Box<dyn ExternalRows>> {
         Ok(Box::new(Reading { morsels: self.batches.clone(), columns, next: AtomicUsize::new(0) }))
     }
@@ -98,8 +102,8 @@ impl ExternalRows for Reading {
 
 #[cfg(test)]
 mod tests {
-    use arrow::array::{ArrayRef, AsArray, Int64Array};
-    use arrow::datatypes::Int64Type;
+    use arrow::array::{ArrayRef, AsArray, Decimal256Array, Int64Array};
+    use arrow::datatypes::{Int64Type, i256};
     use stoa_columnstore::Options;
     use stoa_exec::{CancelToken, Progress, Settings};
 
@@ -115,6 +119,19 @@ mod tests {
             Ok::<(), Error>(())
         })?;
         Ok(found)
+    }
+
+    #[test]
+    fn wide_decimals_compare_as_numbers() {
+        let folder = tempfile::tempdir().unwrap();
+        let store = Embedded::open(folder.path(), Options::default(), Settings::default(), 1, 1 << 28).unwrap();
+        let numbers = Decimal256Array::from_iter_values([900, 1000, -100].map(i256::from_i128));
+        let rows = RecordBatch::try_from_iter([("a", Arc::new(numbers.with_precision_and_scale(60, 2).unwrap()) as ArrayRef)]);
+        let table = GivenTable::of_rows("wide".into(), vec![("a".into(), DataType::Utf8)], &[rows.unwrap()]).unwrap();
+        let session = Session::new(Arc::new(store));
+        let value = |sql| sum(&session.with_tables(vec![table.clone()]), sql).unwrap();
+        assert_eq!(value("SELECT max(a)::DOUBLE::BIGINT FROM wide"), 10);
+        assert_eq!(value("SELECT count(*) FROM wide WHERE a > '9.5'"), 1);
     }
 
     #[test]

@@ -240,6 +240,9 @@ impl Catalog for WithFiles<'_> {
     }
 
     fn wide_decimals(&self, table: &str) -> Vec<usize> {
+        if let Some(given) = self.files.scanned(table) {
+            return given.rows.wide_decimals();
+        }
         self.files.opened(table).map(|opened| opened.files.wide_decimals()).unwrap_or_default()
     }
 
