@@ -30,6 +30,9 @@ fn partitions_are_written_and_read_back() {
     fails(&place.run("COPY t TO 'out_csv' (PARTITION_BY (day))"), "the directory is not empty");
     fails(&place.run("COPY t TO 'none' (PARTITION_BY (nothing))"), "column 'nothing' does not exist");
     assert!(!place.folder.path().join("none").exists());
+    fails(&place.run("COPY (FROM t WHERE id < 0) TO 'none' (PARTITION_BY (nothing))"), "column 'nothing' does not exist");
+    place.csv("COPY (FROM t WHERE id < 0) TO 'empty' (PARTITION_BY (day))");
+    assert_eq!(fs::read_dir(place.folder.path().join("empty")).unwrap().count(), 0);
     // A file for each so many bytes.
     place.csv("COPY (SELECT * FROM generate_series(1, 100000) s(a)) TO 'parts' (FORMAT csv, FILE_SIZE '100KB')");
     assert!(files(&place.folder.path().join("parts"), "csv").len() > 2);

@@ -17,6 +17,8 @@ use crate::{Error, Format, Options, Result};
 
 /// Folders that are written in one pass. The rows of others are deferred.
 const OPEN: usize = 64;
+/// Less memory would make the row groups of [`OPEN`] files so small that their metadata outweighs the saving.
+const MIN_BUFFER_LIMIT: usize = 16 << 20;
 
 /// Writes rows as they come.
 pub struct CopyWriter {
@@ -33,6 +35,8 @@ pub struct CopyWriter {
     /// The folders of this pass.
     admitted: HashSet<String>,
     deferred: Deferred,
+    /// For the row groups of all open files.
+    buffer_limit: usize,
 }
 
 /// A file that is being written.
@@ -69,7 +73,31 @@ impl CopyWriter {
             rows: 0,
             admitted: HashSet::new(),
             deferred: Deferred::default(),
+            buffer_limit: usize::MAX,
         })
+    }
+
+    /// Makes it end row groups early, when together they hold more than `bytes` of memory.
+    #[doc(hidden)]
+    pub fn limit_buffers(&mut self, bytes: usize) {
+        self.buffer_limit = bytes.max(MIN_BUFFER_LIMIT);
+    }
+
+    /// The memory that its row groups hold.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn buffered_bytes(&self) -> usize {
+        self.open.iter().map(|open| open.writer.buffered_bytes()).sum()
+    }
+
+    /// Writes the largest row groups, until the others are within the limit.
+    fn shrink_buffers(&mut self) -> Result<()> {
+        while self.buffered_bytes() > self.buffer_limit
+            && let Some(Open { file, writer, .. }) = self.open.iter_mut().max_by_key(|open| open.writer.buffered_bytes())
+        {
+            writer.flush(file).map_err(Error::file(&self.path))?;
+        }
+        Ok(())
     }
 
     fn is_folder(&self) -> bool {
@@ -81,7 +109,9 @@ impl CopyWriter {
     /// # Errors
     /// If they cannot be written, or a column is not there.
     pub fn rows(&mut self, schema: &SchemaRef, batches: &[RecordBatch]) -> Result<()> {
-        if self.options.partition_by.is_empty() && self.rows == 0 && self.open.is_empty() {
+        if !self.options.partition_by.is_empty() {
+            self.keys_and_values(schema)?;
+        } else if self.rows == 0 && self.open.is_empty() {
             self.file("", schema)?;
         }
         for batch in batches.iter().filter(|batch| batch.num_rows() > 0) {
@@ -91,13 +121,13 @@ impl CopyWriter {
             } else {
                 self.distribute(batch)?;
             }
+            self.shrink_buffers()?;
         }
         Ok(())
     }
 
-    /// Writes each row to the folder of its values.
-    fn distribute(&mut self, batch: &RecordBatch) -> Result<()> {
-        let schema = batch.schema();
+    /// The positions of the partition columns, and those of the others.
+    fn keys_and_values(&self, schema: &SchemaRef) -> Result<(Vec<usize>, Vec<usize>)> {
         let column = |name: &String| {
             let found = schema.fields().iter().position(|field| field.name().eq_ignore_ascii_case(name));
             found.ok_or_else(|| Error::content(&self.path, format!("partition column '{name}' does not exist")))
@@ -107,6 +137,12 @@ impl CopyWriter {
         if others.is_empty() {
             return Err(Error::content(&self.path, "partition_by cannot include every column"));
         }
+        Ok((keys, others))
+    }
+
+    /// Writes each row to the folder of its values.
+    fn distribute(&mut self, batch: &RecordBatch) -> Result<()> {
+        let (keys, others) = self.keys_and_values(batch.schema_ref())?;
         let in_file = Error::file(&self.path);
         let broken = |error: arrow::error::ArrowError| Error::content(&self.path, error.to_string());
         let rows = folders(&batch.project(&keys).map_err(broken)?).map_err(in_file)?;
@@ -175,6 +211,7 @@ impl CopyWriter {
         for mut pass in std::mem::take(&mut self.deferred).into_passes().map_err(Error::file(&self.path))? {
             while let Some(batch) = self.options.cancel.check().and_then(|()| pass.read()).map_err(Error::file(&self.path))? {
                 self.distribute(&batch)?;
+                self.shrink_buffers()?;
             }
             drop(pass);
             self.end_pass()?;
@@ -188,6 +225,9 @@ impl CopyWriter {
     /// If they cannot be written.
     pub fn finish(mut self) -> Result<u64> {
         self.end_pass()?;
+        if self.is_folder() {
+            fs::create_dir_all(&self.path).map_err(Error::file(&self.path))?;
+        }
         std::mem::take(&mut self.complete).into_iter().try_for_each(OutputFile::finish)?;
         self.made.clear();
         Ok(self.rows)
@@ -270,4 +310,35 @@ fn encoded(text: &str) -> String {
         }
     }
     out
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use arrow::array::{ArrayRef, Int64Array};
+    use parquet::file::reader::{FileReader, SerializedFileReader};
+
+    use super::*;
+
+    #[test]
+    fn the_row_groups_of_all_files_share_a_memory_limit() {
+        let folder = tempfile::tempdir().unwrap();
+        let options = Options { partition_by: vec!["k".into()], ..Options::default() };
+        let mut writer = CopyWriter::new(folder.path(), &options).unwrap();
+        writer.buffer_limit = 100_000;
+        for first in (0..50_000).step_by(1000) {
+            let column = |modulus| Arc::new(Int64Array::from_iter_values((first..first + 1000).map(|n| n % modulus))) as ArrayRef;
+            let batch = RecordBatch::try_from_iter([("k", column(5)), ("v", column(i64::MAX))]).unwrap();
+            writer.rows(&batch.schema(), &[batch]).unwrap();
+            assert!((1..=100_000).contains(&writer.buffered_bytes()));
+        }
+        writer.finish().unwrap();
+        for k in 0..5 {
+            let file = fs::File::open(folder.path().join(format!("k={k}/data_0.parquet"))).unwrap();
+            let reader = SerializedFileReader::new(file).unwrap();
+            assert!(reader.num_row_groups() > 1);
+            assert_eq!(reader.get_row_iter(None).unwrap().map(|row| row.unwrap().len()).sum::<usize>(), 10_000);
+        }
+    }
 }

@@ -98,7 +98,7 @@ impl RowWriter {
             }
             Open::Parquet(writer) => {
                 writer.write(batch).map_err(io::Error::other)?;
-                hand_on(out, writer.written())
+                out.write_all(&writer.take_written())
             }
         }
     }
@@ -109,6 +109,18 @@ impl RowWriter {
             Open::Parquet(writer) => writer.pending() as u64,
             Open::Delimited(_) | Open::Json { .. } | Open::Arrow(_) => 0,
         }
+    }
+
+    /// The memory that [`RowWriter::flush`] frees.
+    pub(crate) fn buffered_bytes(&self) -> usize {
+        if let Open::Parquet(writer) = &self.open { writer.buffered_bytes() } else { 0 }
+    }
+
+    /// Writes the current row group of a Parquet file.
+    pub(crate) fn flush(&mut self, out: &mut dyn Write) -> io::Result<()> {
+        let Open::Parquet(writer) = &mut self.open else { return Ok(()) };
+        writer.end_group().map_err(io::Error::other)?;
+        out.write_all(&writer.take_written())
     }
 
     /// Ends the output.

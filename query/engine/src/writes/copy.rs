@@ -36,6 +36,9 @@ use crate::{Error, FileRows, Result, Rows, count, file_table};
 /// How long the idempotency key of an upload is kept.
 pub(crate) const KEY_RETENTION_DAYS: u32 = 7;
 
+/// The row groups of an export get one part in so many of a query's memory. A group exists up to three times while it is written.
+const EXPORT_MEMORY_SHARE: usize = 8;
+
 pub(crate) fn copy(writes: &Writes, copy: &Copy, dialect: Dialect, cancel: &CancelToken) -> Result<String> {
     match copy {
         Copy::To { query, path, options } => write(writes, query, &writes.names().file_access()?.target(path)?, options, cancel),
@@ -52,9 +55,16 @@ fn write(writes: &Writes, query: &QueryText, path: &Path, options: &FileOptions,
     let (plan, adaptable) =
         writes.queries().adaptable(stoa_sql::internal::bind_export(query, &writes.queries().view())?, None)?;
     let (mut out, mut failed) = (CopyWriter::new(path, &options)?, None);
+    let budget = writes.store().write_context(cancel).memory;
+    out.limit_buffers(budget.limit() / EXPORT_MEMORY_SHARE);
+    let mut memory = budget.reserve("COPY TO");
     let mut write = |schema: &SchemaRef, batches| -> Result<()> {
         let export = writes.cx().file_export(schema);
-        Ok(out.rows(&export.schema(schema.clone())?, &export.batches(batches)?)?)
+        out.rows(&export.schema(schema.clone())?, &export.batches(batches)?)?;
+        if memory.resize(out.buffered_bytes()).is_err() {
+            out.limit_buffers(memory.bytes());
+        }
+        Ok(())
     };
     let mut take = |schema: &SchemaRef, batches: Vec<RecordBatch>| {
         // The error is that of the file.

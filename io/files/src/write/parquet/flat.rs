@@ -241,6 +241,14 @@ impl FlatColumn {
         self.chunk.bytes() + self.dictionary.plain.len() + self.codes.len() * self.dictionary.code_width() / 8 + self.plain.len()
     }
 
+    /// The memory that it holds.
+    pub fn buffered_bytes(&self) -> usize {
+        let Dictionary { plain, ends, numbers, strings, .. } = &self.dictionary;
+        let dictionary =
+            plain.capacity() + ends.capacity() * size_of::<usize>() + numbers.allocation_size() + strings.allocation_size();
+        self.chunk.bytes() + dictionary + self.codes.capacity() * size_of::<u32>() + self.plain.capacity()
+    }
+
     /// The bytes and the metadata of the column chunk.
     pub fn close(mut self, compressor: &mut Compressor) -> Result<(Bytes, ColumnCloseResult)> {
         if !self.nulls.is_empty() {

@@ -96,7 +96,11 @@ impl ParquetWriter {
         Ok(())
     }
 
-    fn end_group(&mut self) -> Result<()> {
+    /// Ends the current row group, if it has rows.
+    pub fn end_group(&mut self) -> Result<()> {
+        if self.rows == 0 {
+            return Ok(());
+        }
         let mut group = self.file.next_row_group()?;
         for column in self.columns.drain(..) {
             match column {
@@ -113,9 +117,9 @@ impl ParquetWriter {
         group.close().map(drop)
     }
 
-    /// The bytes of the file that are complete. The caller may remove them.
-    pub fn written(&mut self) -> &mut Vec<u8> {
-        self.file.inner_mut()
+    /// Removes the bytes of the file that are complete, and with them a buffer of the size of a row group.
+    pub fn take_written(&mut self) -> Vec<u8> {
+        std::mem::take(self.file.inner_mut())
     }
 
     /// The estimated size of the current row group.
@@ -127,11 +131,18 @@ impl ParquetWriter {
         self.columns.iter().map(size).sum()
     }
 
+    /// The memory that the current row group holds.
+    pub fn buffered_bytes(&self) -> usize {
+        let size = |column: &ColumnWriter| match column {
+            ColumnWriter::Flat(column) => column.buffered_bytes(),
+            ColumnWriter::Library(writers) => writers.iter().map(ArrowColumnWriter::memory_size).sum(),
+        };
+        self.columns.iter().map(size).sum()
+    }
+
     /// The rest of the file.
     pub fn finish(mut self) -> Result<Vec<u8>> {
-        if self.rows > 0 {
-            self.end_group()?;
-        }
+        self.end_group()?;
         self.file.into_inner()
     }
 }
