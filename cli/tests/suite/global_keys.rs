@@ -320,3 +320,17 @@ fn a_data_directory_joins_such_a_table_with_partitioned_ones() {
     assert!(!place.run("INSERT INTO t VALUES (-1, 'E7', NULL, 0)").status.success());
     assert_eq!(place.csv("SELECT count(*) AS n FROM t FULL JOIN u USING (id)"), "n\n100000\n");
 }
+
+#[test]
+fn the_size_of_a_table_includes_its_key_tables() {
+    let cluster = Cluster::with(1, 2);
+    for (table, key) in [("plain", ""), ("keyed", "UNIQUE")] {
+        cluster.ok(&format!(
+            "CREATE TABLE {table} (id INT PRIMARY KEY, code TEXT {key});
+             INSERT INTO {table} SELECT i, md5(i::TEXT) FROM range(5000) r(i); OPTIMIZE TABLE {table} FLUSH"
+        ));
+    }
+    let size = |table| format!("(SELECT DATA_LENGTH FROM information_schema.TABLES WHERE TABLE_NAME = '{table}')");
+    let compare = format!("SELECT {} > 1.5 * nullif({}, 0) AS larger", size("keyed"), size("plain"));
+    wait_until("the key table is counted", || cluster.ok(&compare) == "larger\ntrue\n");
+}

@@ -7,12 +7,18 @@ use stoa_columnstore::internal::{GlobalKey, global_keys};
 use stoa_columnstore::{SchemaChange, TableDef};
 use stoa_engine::{Error, Result};
 
-use super::Database;
+use super::{Database, Shared};
 
 /// The global keys of a table, each with its key table.
 pub(super) fn of<'a>(database: &Database, owner: &'a TableDef) -> Result<Vec<(GlobalKey<'a>, Arc<TableDef>)>> {
     let found = global_keys(owner).map(|key| Some((key, database.tables.get(&key.table_name())?.clone())));
     Ok(found.collect::<Option<_>>().ok_or_else(|| stoa_columnstore::Error::Altered(owner.name.clone()))?)
+}
+
+/// The bytes on disk of a table and its key tables.
+pub(super) fn bytes_with_keys(shared: &Shared, database: &Database, owner: String) -> u64 {
+    let keys = database.tables.get(&owner).into_iter().flat_map(|def| global_keys(def)).map(GlobalKey::table_name);
+    keys.chain([owner]).filter_map(|table| shared.summary(database, table)).map(|summary| summary.bytes).sum()
 }
 
 /// The key tables of a new table. It is staged, and so has an identity.

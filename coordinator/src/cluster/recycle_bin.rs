@@ -48,7 +48,8 @@ impl RecycleBin for Cluster {
         self.shared.admin.catalog().resolve_any(key).map_or(0, |database| {
             let cluster = Cluster::internal(&database.name, &self.shared);
             cluster.prefetch_statistics();
-            database.tables.keys().map(|table| cluster.bytes(table)).sum()
+            let Ok(view) = cluster.view() else { return 0 };
+            view.tables.keys().filter_map(|table| self.shared.summary(&view, table.clone())).map(|summary| summary.bytes).sum()
         })
     }
 

@@ -114,7 +114,7 @@ impl Store for Cluster {
         if let Some((other, table)) = self.elsewhere(table) {
             return other.bytes(table);
         }
-        self.view().ok().and_then(|database| self.shared.summary(&database, self.key(table))).map_or(0, |summary| summary.bytes)
+        self.view().map_or(0, |database| key_tables::bytes_with_keys(&self.shared, &database, self.key(table)))
     }
 
     fn create_table(&self, def: TableDef) -> Result<()> {
