@@ -126,19 +126,30 @@ fn a_channel_needs_the_token_of_a_live_connection() {
 
 #[test]
 fn a_channel_that_the_leaf_has_closed_loses_no_call() {
-    let cluster = cluster();
+    let (cluster, closed) = (cluster(), Arc::new(Mutex::new(vec![])));
     reconnect(&cluster);
     // The leaf answers the request, and then closes the channel because of an invalid header.
-    cluster.links[1].set_filter(|_, direction, bytes| {
+    let seen = closed.clone();
+    cluster.links[1].set_filter(move |connection, direction, bytes| {
         if direction == Direction::Request && bytes.get(4..8) == Some(&[RUN_FRAGMENT, 0, b'S', b'T']) {
             bytes.extend([0; 8]);
+            seen.lock().push(connection);
         }
     });
     let mut session = cluster.session(0);
-    session.ok("BEGIN");
-    for _ in 0..3 {
-        assert_eq!(session.ok("SELECT sum(v) FROM t"), "-2001000");
-        stoa_testing::let_time_pass("the end of the channel crosses the link", Duration::from_millis(400));
-    }
-    session.ok("COMMIT");
+    // A background call can take the channel before its end has crossed the link, which rightly breaks the connection. If ended channels
+    // were used, no attempt would succeed.
+    wait_until("a transaction outlives three channels", || {
+        session.run("ROLLBACK");
+        session.ok("BEGIN");
+        closed.lock().clear();
+        let sums = Vec::from_iter((0..4).map(|_| {
+            let sum = session.run("SELECT sum(v) FROM t");
+            let channels = closed.lock().clone();
+            wait_until("the channel has ended", || !channels.iter().any(|channel| cluster.links[1].is_open(*channel)));
+            sum
+        }));
+        let outcome = (sums, session.run("COMMIT"), closed.lock().len());
+        satisfies(outcome, |(sums, commit, closed)| *sums == ["-2001000"; 4] && commit.is_empty() && *closed >= 3)
+    });
 }

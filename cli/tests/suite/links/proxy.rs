@@ -102,6 +102,11 @@ impl Proxy {
         self.shared.state.lock().lanes[direction as usize].is_held = true;
     }
 
+    /// Whether the connection with this number still has an open end.
+    pub fn is_open(&self, connection: usize) -> bool {
+        self.shared.state.lock().connections.contains_key(&connection)
+    }
+
     /// Passes each chunk to `filter`, with the number of its connection. A filter that blocks stalls only that connection.
     pub fn set_filter(&self, filter: impl Fn(usize, Direction, &mut Vec<u8>) + Send + Sync + 'static) {
         self.shared.state.lock().filter = Some(Arc::new(filter));
