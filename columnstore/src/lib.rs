@@ -56,6 +56,7 @@ pub mod internal {
     pub use crate::database::copy::resync::Resync;
     pub use crate::database::deadlock::{Deadlock, Resolution, deadlock_error};
     pub use crate::database::pending_commit::PendingCommit;
+    pub use crate::database::repair::repair_damaged;
     pub use crate::database::replay::{InDoubt, Replay, commits_decided};
     pub use crate::database::replication::small_records;
     pub use crate::database::reserve_of;
@@ -72,7 +73,7 @@ pub mod internal {
     pub use crate::disk::mapped::has_excess_mappings;
     pub use crate::disk::private::{create_private_folder, private_file, replace_file};
     pub use crate::disk::reserve::Reserve;
-    pub use crate::disk::waiting::without_waiting;
+    pub use crate::disk::waiting::{without_repair, without_waiting};
     pub use crate::index::alphabet::Alphabet;
     pub use crate::index::key_encoding::{KeyRanges, MAX_KEY_BYTES};
     pub use crate::index::zone::ZoneMaps;

@@ -40,7 +40,7 @@ mod new_segments;
 mod patch;
 pub(crate) mod pending_commit;
 mod prepared_deletes;
-mod repair;
+pub(crate) mod repair;
 pub(crate) mod replay;
 mod replica;
 pub(crate) mod replication;

@@ -55,6 +55,13 @@ impl CheckedSegments {
     }
 }
 
+/// Tries to repair the files that reads have found damaged. The next read of one reports a failure.
+pub fn repair_damaged(database: &Database) {
+    for segment in database.catalog().segment_files().filter(|segment| segment.file().is_damaged()) {
+        drop(segment.file().check());
+    }
+}
+
 impl Database {
     /// Verifies and repairs segments of one table or of all, in the order of their IDs from `first` on, for a short time.
     #[must_use]

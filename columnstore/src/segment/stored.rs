@@ -21,6 +21,7 @@ use super::indexes::{Indexes, WakeIndexer};
 use super::opened::{Opened, Origin, ticks};
 use super::states::{StateFailures, StateFolder, States};
 use crate::cache::Group;
+use crate::disk::waiting::ensure_may_repair;
 use crate::disk::{Disk, FileBytes, FileStamp};
 use crate::error::{corrupt, io_error};
 use crate::options::integrity::Integrity;
@@ -355,7 +356,10 @@ impl StoredSegment {
             return Err(error);
         };
         drop(self.hold_path()?);
-        let mut state = self.health.repair.lock();
+        let mut state = match self.health.repair.try_lock() {
+            Some(state) => state,
+            None => ensure_may_repair().map(|()| self.health.repair.lock())?,
+        };
         if let Some(newer) = self.current().filter(|now| failed.is_none_or(|failed| !std::ptr::eq(*now, failed))) {
             return Ok(newer);
         }
@@ -369,6 +373,9 @@ impl StoredSegment {
             return Err(Error::Unreadable(format!("{} was moved or dropped", self.path.display())));
         }
         self.note_damaged(&error);
+        if state.held.is_none() {
+            ensure_may_repair()?;
+        }
         let bytes = self.fetch(&mut state, error).inspect_err(|error| {
             if error.is_retryable() {
                 home.integrity.request_repair();

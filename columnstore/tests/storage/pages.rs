@@ -9,7 +9,7 @@ use arrow::array::{ArrayRef, Float64Array, RecordBatch};
 use arrow::datatypes::DataType;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
-use stoa_columnstore::internal::{ColumnCache, QueryMemory, without_waiting};
+use stoa_columnstore::internal::{ColumnCache, QueryMemory, repair_damaged, without_repair, without_waiting};
 use stoa_columnstore::{Database, Error, FileFingerprint, Integrity, Options, Reads, RepairSource, TableDef};
 use stoa_error::Failure;
 
@@ -202,4 +202,20 @@ fn a_scan_continues_on_a_repaired_file() {
     }
     reads.finish().unwrap();
     assert!(fs::read(segment.path()).unwrap() == *good);
+}
+
+#[test]
+fn a_repair_can_be_left_until_locks_are_released() {
+    let (folder, replica) = (tempfile::tempdir().unwrap(), Arc::new(Replica::default()));
+    let (database, values) = create(folder.path(), Integrity::with_source(replica.clone()));
+    let table = database.table("t").unwrap();
+    let segment = table.segments().next().unwrap();
+    let good = fs::read(segment.path()).unwrap();
+    overwrite(segment.path(), MIDDLE);
+    let read = || without_repair(|| segment.pin(0)?.read(MIDDLE, 1, None)).unwrap();
+    // The replica panics if it is asked now.
+    assert_eq!(read(), None);
+    replica.0.set(good).unwrap();
+    repair_damaged(&database);
+    assert_eq!(read(), Some(values.slice(MIDDLE, 1)));
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use stoa_columnstore::internal::PendingCommit;
+use stoa_columnstore::internal::{PendingCommit, repair_damaged, without_repair};
 use stoa_columnstore::{LogRecord, MAX_RECORD_BYTES};
 use stoa_rpc::internal::{Append, ConcurrentPrepares, FilePiece};
 use stoa_rpc::replication::{FedCopy, Position, Record, TailPart};
@@ -53,7 +53,15 @@ struct Appended {
 
 impl Appended {
     fn new(partition: Arc<Partition>, feeder: u64, records: &[LogRecord]) -> Result<Appended> {
-        let commit = partition.fed(feeder, |database| Ok(PendingCommit::replicate(database, records)?))?;
+        // An update reads the row that it replaces. If that file must be fetched, heartbeats must not wait for the copy's lock meanwhile.
+        let first = partition.fed(feeder, |database| Ok(without_repair(|| PendingCommit::replicate(database, records))?))?;
+        let commit = first.map_or_else(
+            || {
+                repair_damaged(&partition.database());
+                partition.fed(feeder, |database| Ok(PendingCommit::replicate(database, records)?))
+            },
+            Ok,
+        )?;
         Ok(Appended { partition, feeder, commit })
     }
 
