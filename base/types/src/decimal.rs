@@ -6,7 +6,7 @@ const MAX_SCALE: i32 = 38;
 /// A double holds every integer up to this one.
 const MAX_EXACT_INTEGER: u128 = 1 << f64::MANTISSA_DIGITS;
 /// The powers of ten below [`MAX_EXACT_INTEGER`].
-const UNITS: [f64; 16] = [1.0, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6, 1e7, 1e8, 1e9, 1e10, 1e11, 1e12, 1e13, 1e14, 1e15];
+const UNITS: [f64; 16] = powers_of_ten();
 /// The odd factors of the powers of ten. They have at most 89 bits, and only they need a division.
 const POWERS_OF_FIVE: [u128; MAX_SCALE as usize + 1] = {
     let (mut powers, mut scale) = ([1; MAX_SCALE as usize + 1], 1);
@@ -16,6 +16,17 @@ const POWERS_OF_FIVE: [u128; MAX_SCALE as usize + 1] = {
     }
     powers
 };
+
+/// The first powers of ten, from 1 on. Up to 23 of them are exact.
+#[must_use]
+pub const fn powers_of_ten<const N: usize>() -> [f64; N] {
+    let (mut powers, mut at) = ([1.0; N], 1);
+    while at < N {
+        powers[at] = powers[at - 1] * 10.0;
+        at += 1;
+    }
+    powers
+}
 
 /// Whether dividing doubles rounds only once, for decimals up to this magnitude.
 #[must_use]

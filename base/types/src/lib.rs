@@ -36,6 +36,7 @@ pub use value::{Literal, Value};
 pub mod internal {
     pub use crate::column_type::{ColumnType, sql_type};
     pub use crate::data_type::is_float;
+    pub use crate::decimal::powers_of_ten;
     pub use crate::hex::{push_hex, to_hex};
     pub use crate::registry::quota::{TypeQuota, checked, declared, stored};
     pub use crate::write_counts::WriteCounts;

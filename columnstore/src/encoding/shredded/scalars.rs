@@ -24,14 +24,7 @@ const DAY: i64 = 86_400 * SECOND;
 const MAX_FRACTION: usize = 22;
 /// Distinct decimals whose digits are below this have distinct doubles.
 const SHORT: u64 = 10u64.pow(15);
-const POWERS: [f64; MAX_FRACTION + 1] = {
-    let (mut powers, mut at) = ([1.0; MAX_FRACTION + 1], 1);
-    while at <= MAX_FRACTION {
-        powers[at] = powers[at - 1] * 10.0;
-        at += 1;
-    }
-    powers
-};
+const POWERS: [f64; MAX_FRACTION + 1] = stoa_types::internal::powers_of_ten();
 
 #[inline]
 fn parse_digits(before: u64, digits: &[u8]) -> Option<u64> {

@@ -30,7 +30,7 @@ const FEW: usize = 128;
 const BUCKETS: u8 = u8::MAX;
 const FLOATS: u8 = u8::MAX;
 /// The powers of ten that turn most stored numbers into integers.
-const UNITS: [f64; 7] = [1.0, 1e1, 1e2, 1e3, 1e4, 1e5, 1e6];
+const UNITS: [f64; 7] = stoa_plan::types::internal::powers_of_ten();
 
 #[derive(Clone, Debug)]
 enum Sketch {
