@@ -4,12 +4,13 @@
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, ArrowNativeTypeOp, ArrowPrimitiveType, AsArray, PrimitiveArray, new_null_array};
-use arrow::compute::{CastOptions, cast_with_options};
+use arrow::compute::CastOptions;
 use arrow::datatypes::{
     DataType, Decimal32Type, Decimal64Type, Decimal128Type, Decimal256Type, DecimalType, Float16Type, Float32Type, Float64Type,
     TimeUnit,
 };
 use arrow::error::ArrowError;
+use stoa_nested::internal::cast_with_options;
 
 type Result<T> = std::result::Result<T, String>;
 

@@ -6,9 +6,10 @@
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, UInt64Array};
-use arrow::compute::{CastOptions, cast, cast_with_options};
+use arrow::compute::{CastOptions, cast};
 use arrow::datatypes::{DataType as ArrowType, TimeUnit, TimestampMicrosecondType, TimestampNanosecondType};
 use parking_lot::Mutex;
+use stoa_nested::internal::cast_with_options;
 use stoa_plan::{ColumnId, DataType, Expr, Literal, Scan};
 
 use crate::many::may_narrow;

@@ -7,16 +7,16 @@ use arrow::array::{
     Array, ArrayRef, AsArray, BooleanArray, Date32Array, Decimal128Array, NullBufferBuilder, StringViewArray, StringViewBuilder,
     Time64MicrosecondArray, TimestampMicrosecondArray, new_null_array,
 };
-use arrow::compute::{CastOptions, can_cast_types, cast_with_options};
+use arrow::compute::{CastOptions, can_cast_types};
 use arrow::datatypes::{
     ArrowPrimitiveType, DataType, Date32Type, Decimal64Type, Decimal128Type, Float32Type, Float64Type, Int64Type,
     Time64MicrosecondType, TimeUnit, TimestampMicrosecondType,
 };
 use arrow::error::ArrowError;
 use arrow::util::display::FormatOptions;
+use stoa_nested::internal::cast_with_options;
 use stoa_plan::types::decimal_to_f64;
 
-use crate::binary_values::detached;
 use crate::calendar::DAY;
 use crate::convert::{convert, logical_type, target_type};
 use crate::digits::Number;
@@ -224,8 +224,7 @@ fn by_arrow(array: &ArrayRef, to: &DataType, safe: bool) -> Result<ArrayRef, Arr
         }
         from => match cast_with_options(array, to, &options) {
             Err(ArrowError::InvalidArgumentError(_)) if *from == DataType::Binary && is_text(to) => {
-                cast_with_options(&detached(array), to, &options)
-                    .map_err(|_| ArrowError::CastError("a string is not valid UTF-8: check its character set".to_owned()))
+                Err(ArrowError::CastError("a string is not valid UTF-8: check its character set".to_owned()))
             }
             // The optimizer relies on TRY_CAST never failing.
             Err(_) if safe && !can_cast_types(from, to) => Ok(new_null_array(to, array.len())),

@@ -4,7 +4,6 @@
 //! `stoa_plan::functions` is the table of functions. Each family has a `match` over its enum here: [`evaluate`] leads to it.
 
 mod arguments;
-mod binary_values;
 pub mod budget;
 pub mod calendar;
 mod cast;

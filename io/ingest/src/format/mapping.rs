@@ -9,7 +9,7 @@ use arrow::error::ArrowError;
 use stoa_files::decode::TypedColumn;
 use stoa_files::internal::name_position;
 use stoa_files::{fitted, taken};
-use stoa_functions::internal::{CastRules, detached};
+use stoa_functions::internal::CastRules;
 use stoa_plan::DataType;
 
 use super::avro::unions;
@@ -150,7 +150,7 @@ fn convert(column: &TypedColumn, values: &ArrayRef, target: &Target, casts: Cast
     if !target.is_variable {
         return target.typed(column.assign(values, &target.column, casts)?, casts);
     }
-    fitted(&detached(&column.convert(values, &target.column, casts.zone)?), &Arrow::Utf8View).map_err(reason)
+    fitted(&column.convert(values, &target.column, casts.zone)?, &Arrow::Utf8View).map_err(reason)
 }
 
 /// Takes batches that have the top-level members of records as columns, and passes their fields on.

@@ -7,7 +7,6 @@ use arrow::array::{Array, ArrayRef, NullArray};
 use stoa_exec::batch::canonical;
 use stoa_exec::write::RowProgram;
 use stoa_exec::{QueryContext, Result};
-use stoa_functions::internal::detached;
 use stoa_plan::DataType;
 
 use super::frame::Frame;
@@ -38,7 +37,7 @@ impl Program {
         let unused: ArrayRef = Arc::new(NullArray::new(rows.len()));
         let mut slots = vec![unused; self.slot];
         for (slot, ty) in &self.inputs {
-            slots[*slot] = canonical(&detached(&frame.slot(*slot).slice(rows.start, rows.len())), *ty)?;
+            slots[*slot] = canonical(&frame.slot(*slot).slice(rows.start, rows.len()), *ty)?;
         }
         let values = self.program.run(&slots)?.column(0).clone();
         if values.len() == rows.len() { Ok(values) } else { Err(malformed()) }

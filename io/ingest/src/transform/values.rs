@@ -8,7 +8,6 @@ use arrow::compute::concat;
 use stoa_columnstore::{ColumnDef, conform_column};
 use stoa_exec::batch::canonical;
 use stoa_exec::{CancelToken, Result};
-use stoa_functions::internal::detached;
 
 /// The values as the column would store them: rounded, trimmed or padded. Those that do not fit are unchanged, so WHERE can exclude them.
 pub(super) fn normalized(column: &ColumnDef, values: &ArrayRef, cancel: &CancelToken) -> Result<ArrayRef> {
@@ -21,7 +20,7 @@ pub(super) fn normalized(column: &ColumnDef, values: &ArrayRef, cancel: &CancelT
     let (mut pending, mut parts) = (vec![values.clone()], vec![]);
     while let Some(part) = pending.pop() {
         cancel.check()?;
-        match (conform_column(&column, &detached(&part)), part.len() / 2) {
+        match (conform_column(&column, &part), part.len() / 2) {
             (Ok(stored), _) if stored.len() == values.len() => return Ok(stored),
             (Ok(stored), _) => parts.push(compact(canonical(&stored, ty)?)),
             (Err(_), 0) => parts.push(compact(canonical(&part, ty)?)),
