@@ -35,6 +35,20 @@ pub(crate) fn lex(sql: &str, dialect: Dialect) -> Result<Vec<TokenWithSpan>, Sql
     Ok(dialect.read(tokens))
 }
 
+/// The parenthesis that closes the one at `open`.
+pub(crate) fn closing(tokens: &[TokenWithSpan], open: usize) -> Option<usize> {
+    let mut depth = 0;
+    let closes = |token: &TokenWithSpan| {
+        match token.token {
+            Token::LParen => depth += 1,
+            Token::RParen => depth -= 1,
+            _ => {}
+        }
+        depth == 0
+    };
+    tokens[open..].iter().position(closes).map(|length| open + length)
+}
+
 /// The longest chains at one level of parentheses so far.
 #[derive(Default, Clone, Copy)]
 struct Chains {

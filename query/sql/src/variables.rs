@@ -6,13 +6,13 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
 use stoa_plan::{DataType, Literal, Value};
 
 use crate::literal_tokens;
 use crate::parse::pipeline;
-use crate::token::Lines;
-use crate::token::is_one_of;
+use crate::token::{Lines, closing, is_one_of, keyword, lex};
 use crate::{Catalog, Dialect, Source, SourceBuf, SqlError};
 
 /// The maximum size of a statement with its variables inlined, in bytes.
@@ -115,20 +115,53 @@ pub(crate) fn pin_functions(tokens: &mut [TokenWithSpan], dialect: Dialect) {
     }
 }
 
-/// A stored expression with NULL in place of its session functions.
+/// A stored condition with NULL in place of each predicate that calls a session function. It is false only for rows that fail in every
+/// session. Replacing just the calls would not do: `a <=> NULL` and `coalesce(NULL, '') = a` can be false.
 ///
 /// # Errors
 /// If the text cannot be tokenized.
-pub fn without_session_functions(expression: &str) -> Result<String, SqlError> {
-    let (tokens, lines, dialect) =
-        (crate::rewrite::tokenize(expression)?, Lines::new(expression), Source::of(expression).dialect);
+pub fn without_session_functions(condition: &str) -> Result<String, SqlError> {
+    let (tokens, lines, dialect) = (lex(condition, Dialect::Stoa)?, Lines::new(condition), Source::of(condition).dialect);
     let (mut result, mut copied) = (String::new(), 0);
-    for at in (0..tokens.len()).filter(|at| is_call(&tokens, *at, dialect)) {
-        result.push_str(expression.get(copied..lines.offset(tokens[at].span.start)).unwrap_or_default());
+    for predicate in predicates(&tokens).into_iter().filter(|part| (0..part.len()).any(|at| is_call(part, at, dialect))) {
+        result.push_str(condition.get(copied..lines.offset(predicate[0].span.start)).unwrap_or_default());
         result.push_str("(NULL)");
-        copied = lines.offset(tokens[at + 2].span.end);
+        copied = lines.offset(predicate[predicate.len() - 1].span.end);
     }
-    Ok(result + expression.get(copied..).unwrap_or_default())
+    Ok(result + condition.get(copied..).unwrap_or_default())
+}
+
+/// The parts of a condition that AND, OR, XOR, NOT and parentheses connect, in order.
+fn predicates(condition: &[TokenWithSpan]) -> Vec<&[TokenWithSpan]> {
+    let (mut depth, mut cases, mut in_between) = (0, 0u32, false);
+    let connects = |token: &TokenWithSpan| {
+        match (&token.token, keyword(Some(token))) {
+            (Token::LParen | Token::LBracket | Token::LBrace, _) => depth += 1,
+            (Token::RParen | Token::RBracket | Token::RBrace, _) => depth -= 1,
+            _ if depth > 0 => {}
+            (_, Keyword::CASE) => cases += 1,
+            (_, Keyword::END) => cases = cases.saturating_sub(1),
+            _ if cases > 0 => {}
+            (_, Keyword::BETWEEN) => in_between = true,
+            (_, Keyword::AND) => return !std::mem::take(&mut in_between),
+            (_, word) => return matches!(word, Keyword::OR | Keyword::XOR),
+        }
+        false
+    };
+    let is_prefix = |token: &&TokenWithSpan| {
+        keyword(Some(token)) == Keyword::NOT
+            || matches!(&token.token, Token::Word(word) if Dialect::of_call(&word.value).is_some())
+    };
+    let mut found = vec![];
+    for part in condition.split(connects) {
+        match &part[part.iter().take_while(is_prefix).count()..] {
+            group @ [first, inner @ .., _] if first.token == Token::LParen && closing(group, 0) == Some(group.len() - 1) => {
+                found.extend(predicates(inner));
+            }
+            _ => found.push(part),
+        }
+    }
+    found
 }
 
 /// The tokens that define a table, view or index. The query of CREATE TABLE AS is not stored, so it is not among them.

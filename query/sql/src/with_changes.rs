@@ -11,7 +11,7 @@ use stoa_plan::names::LocalName;
 use crate::parse::statement;
 use crate::rewrite::locks::{is_for_share, is_for_update};
 use crate::rewrite::respelled;
-use crate::token::{Lines, behind_with, fold, keyword, on_deep_stack};
+use crate::token::{Lines, behind_with, closing, fold, keyword, on_deep_stack};
 use crate::{QueryText, SqlError, Statement};
 
 /// A part of a statement that changes rows, and the table that its RETURNING is.
@@ -189,20 +189,6 @@ fn alias_of(name: &TokenWithSpan, table: &str) -> Vec<TokenWithSpan> {
 fn all_of(table: TokenWithSpan) -> Vec<TokenWithSpan> {
     let start = [Token::make_keyword("SELECT"), Token::Mul, Token::make_keyword("FROM")];
     start.map(|token| TokenWithSpan::new(token, table.span)).into_iter().chain([table]).collect()
-}
-
-/// The parenthesis that closes the one at `open`.
-fn closing(tokens: &[TokenWithSpan], open: usize) -> Option<usize> {
-    let mut depth = 0;
-    let closes = |token: &TokenWithSpan| {
-        match token.token {
-            Token::LParen => depth += 1,
-            Token::RParen => depth -= 1,
-            _ => {}
-        }
-        depth == 0
-    };
-    tokens[open..].iter().position(closes).map(|length| open + length)
 }
 
 /// The parts of a statement that change rows, in their order, and the statement without them; `None` if it has none.

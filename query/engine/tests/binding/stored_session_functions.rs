@@ -96,6 +96,26 @@ fn alter_table_keeps_the_rows_of_other_writers() {
 }
 
 #[test]
+fn a_column_can_be_converted_under_any_predicate_on_the_session() {
+    for predicate in [
+        "who <=> user()",
+        "NOT (coalesce(user(), '') <> who)",
+        "(who BETWEEN user() AND 'z') IS TRUE",
+        "who BETWEEN 'a' AND ifnull(user(), '')",
+        "CASE WHEN who = user() AND n > 0 THEN TRUE ELSE FALSE END",
+    ] {
+        let mut database = Database::new();
+        database.log_in("ada", 1);
+        database
+            .mysql(&format!("CREATE TABLE log (n DOUBLE, who TEXT, CONSTRAINT own CHECK (({predicate} AND n > 0) OR n > 9))"));
+        database.mysql("INSERT INTO log VALUES (0.25, user())");
+        database.log_in("bob", 2);
+        database.mysql("ALTER TABLE log MODIFY who VARCHAR(40), MODIFY n DECIMAL(5, 2)");
+        database.refuses("ALTER TABLE log MODIFY n INT", "own");
+    }
+}
+
+#[test]
 fn pipelines_read_defaults() {
     let (mut database, folder) = (Database::new(), tempfile::tempdir().unwrap());
     let file = folder.path().join("rows.csv");
