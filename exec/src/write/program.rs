@@ -74,7 +74,7 @@ pub fn change_shape(def: &TableDef) -> TableDef {
 pub(super) struct Step {
     pub kind: WriteKind,
     /// The columns that the host fills.
-    ids: Vec<(usize, IdRule)>,
+    pub ids: Vec<(usize, IdRule)>,
     rules: Option<CompiledRules>,
     set_list: Option<SetList>,
 }

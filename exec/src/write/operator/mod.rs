@@ -90,11 +90,12 @@ impl Operator {
             return self.push_step(0, rows.columns, old, host);
         }
         let tagged = unnamed(rows.columns)?;
-        for at in 0..self.pushed.len() {
-            let own = rows_of_step(&tagged, at, &self.program.steps[at].kind)?;
-            if own.num_rows() > 0 {
-                self.push_step(at, own.columns().to_vec(), &[], host)?;
-            }
+        let steps = self.program.steps.iter().enumerate().map(|(at, step)| Ok((at, rows_of_step(&tagged, at, &step.kind)?)));
+        let mut steps = steps.collect::<crate::Result<Vec<_>>>()?;
+        // As among the rows of an INSERT, explicit ids advance the sequence before any is generated.
+        steps.sort_by_key(|(at, own)| self.program.steps[*at].ids.iter().any(|(id, _)| own.column(*id).logical_null_count() > 0));
+        for (at, own) in steps.into_iter().filter(|(_, own)| own.num_rows() > 0) {
+            self.push_step(at, own.columns().to_vec(), &[], host)?;
         }
         Ok(())
     }
