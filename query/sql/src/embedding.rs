@@ -10,7 +10,7 @@ use stoa_admin::quote_identifier;
 use crate::dialect::StoredSql;
 use crate::file_tables::{Level, follows_table};
 use crate::rewrite;
-use crate::token::Lines;
+use crate::token::{Lines, closing};
 use crate::{SqlError, token};
 
 /// The names in a text that stand where tables do, in lower case unless quoted; names of WITH queries are among them.
@@ -246,19 +246,6 @@ pub fn insert_from(sql: &str, table: &str, columns: &[String]) -> Result<Option<
     text.push_str(&format!(" FROM {} ", quote_identifier(table)));
     text.push_str(sql.get(lines.offset(tokens[close].span.end)..).unwrap_or_default());
     Ok(names.next().is_none().then_some(text))
-}
-
-/// Where the parenthesis at `open` is closed.
-fn closing(tokens: &[TokenWithSpan], open: usize) -> Option<usize> {
-    let mut depth = 0_usize;
-    tokens.iter().enumerate().skip(open).find_map(|(at, token)| {
-        match token.token {
-            Token::LParen => depth += 1,
-            Token::RParen => depth = depth.saturating_sub(1),
-            _ => {}
-        }
-        (depth == 0).then_some(at)
-    })
 }
 
 fn is_keyword(token: &Token, keyword: Keyword) -> bool {
