@@ -292,7 +292,7 @@ impl<'a> Place<'a> {
     pub fn begin(&self, backup: &str, database: &str) -> Result<()> {
         self.prepare_for_writing()?;
         self.write(backup, BEGUN, database.as_bytes())?;
-        self.wait_for_removals(&self.path(&["backups", backup, BEGUN]))
+        self.wait_for_removals(&self.path(&["backups", backup, BEGUN]), &|_| Ok(true))
     }
 
     /// Writes the file that makes a backup whole.

@@ -3,6 +3,9 @@
 //! A backup that is being made relies on segments that are there, and no removal may take them. A removal first writes a file to
 //! `removing`, and then looks for backups that have begun; a backup first writes its file `begun`, and then looks for removals, and waits
 //! for them. So one of the two sees the other, whatever nodes they run on. Both compare times of the place's own clock.
+//!
+//! An archive must go on when a removal has died, so it waits only for those whose file lists a segment that it relies on. A removal writes
+//! that list before it deletes a segment, and then looks at the archives again. An empty file, as earlier releases write it, stands for all.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path as Folder;
@@ -43,6 +46,8 @@ pub struct Removed {
 /// A removal that is under way.
 struct Removal {
     path: Path,
+    /// Of its file: the segments that it may delete.
+    content: Vec<u8>,
     renewed: Instant,
 }
 
@@ -63,8 +68,8 @@ impl Place<'_> {
         Ok(self.run(self.client.store.head(path))?.last_modified.timestamp_micros())
     }
 
-    /// Waits for removals that may not have seen this object.
-    pub(super) fn wait_for_removals(&self, own: &Path) -> Result<()> {
+    /// Waits for removals that may not have seen this object, and for whose file `matters` holds.
+    pub(super) fn wait_for_removals(&self, own: &Path, matters: &dyn Fn(&Path) -> Result<bool>) -> Result<()> {
         let (began, mut written) = (Instant::now(), None);
         loop {
             let removals = self.list(REMOVING)?;
@@ -77,11 +82,20 @@ impl Place<'_> {
             };
             written = Some(since);
             let oldest = since + micros(began.elapsed()) - micros(LEASE);
-            if removals.iter().all(|removal| removal.last_modified.timestamp_micros() < oldest) {
+            let live = removals.iter().filter(|removal| removal.last_modified.timestamp_micros() >= oldest);
+            if live.map(|removal| matters(&removal.location)).find(|found| !matches!(found, Ok(false))).transpose()?.is_none() {
                 return Ok(());
             }
             self.pause()?;
         }
+    }
+
+    /// Whether the removal with this file may delete a segment for which `is_needed` holds.
+    pub(super) fn may_remove(&self, removal: &Path, is_needed: impl Fn(&str) -> bool) -> Result<bool> {
+        let lists_one = |content: Vec<u8>| {
+            archive::decode::<Vec<String>>(self, removal, &content).ok().is_none_or(|all| all.iter().any(|name| is_needed(name)))
+        };
+        Ok(self.get(removal)?.is_some_and(lists_one))
     }
 
     /// Removes backups by their names, those that were given up, and the segments that no other one needs. One that is being made, or
@@ -91,8 +105,8 @@ impl Place<'_> {
     /// If there is none of a name, or one of the others cannot be read: then all segments stay. [`super::Error::Cancelled`].
     pub fn remove(&self, names: &BTreeSet<String>, force: bool) -> Result<Removed> {
         let path = self.path(&[REMOVING, &format!("{}-{:08x}", now(), archive::random() as u32)]);
-        self.put(&path, b"")?;
-        let mut removal = Removal { path, renewed: Instant::now() };
+        let mut removal = Removal { path, content: archive::encode(self, &Vec::<String>::new())?, renewed: Instant::now() };
+        self.put(&removal.path, &removal.content)?;
         let removed = self.remove_within(&mut removal, names, force);
         // One that stays counts for as long as its lease.
         let _ = self.run(self.client.store.delete(&removal.path));
@@ -144,6 +158,13 @@ impl Place<'_> {
                 self.strike_needed(backup, &mut segments)?;
             }
             let mut garbage = archive::roots::garbage(self, time, &mut segments, &mut || self.renew(removal))?;
+            if !segments.is_empty() {
+                removal.content = archive::encode(self, &Vec::from_iter(segments.keys()))?;
+                self.write_removal(removal)?;
+                garbage = archive::roots::garbage(self, time, &mut segments, &mut || self.renew(removal))?;
+            }
+            let has_died = |other: &ObjectMeta| time - other.last_modified.timestamp_micros() > micros(LEASE);
+            garbage.extend(self.list(REMOVING)?.into_iter().filter(has_died).map(|other| other.location));
             (removed.files, removed.bytes) = (segments.len() as u64, segments.values().sum());
             garbage.extend(segments.keys().map(|name| self.path(&["segments", name])));
             self.delete(removal, &garbage)?;
@@ -198,14 +219,38 @@ impl Place<'_> {
 
     /// Goes on with a removal: backups wait for it as long as its file is young.
     fn renew(&self, removal: &mut Removal) -> Result<()> {
+        if removal.renewed.elapsed() > RENEWAL { self.write_removal(removal) } else { Ok(()) }
+    }
+
+    fn write_removal(&self, removal: &mut Removal) -> Result<()> {
         if removal.renewed.elapsed() > LEASE / 2 {
             return Err(self.failed("the removal timed out and new backups may have started: run it again"));
         }
-        if removal.renewed.elapsed() > RENEWAL {
-            let renewed = Instant::now();
-            self.put(&removal.path, b"")?;
-            removal.renewed = renewed;
-        }
+        let renewed = Instant::now();
+        self.put(&removal.path, &removal.content)?;
+        removal.renewed = renewed;
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_file_of_a_removal_lists_the_segments_that_it_deletes() {
+        let folder = tempfile::tempdir().unwrap();
+        let place = Place::open(folder.path().to_str().unwrap(), true, &|| false).unwrap();
+        let (path, dead) = (place.path(&[REMOVING, "2"]), place.path(&[REMOVING, "1"]));
+        place.put_all(vec![(path.clone(), vec![]), (dead.clone(), vec![])]).unwrap();
+        let file = std::fs::File::open(folder.path().join("removing/1")).unwrap();
+        file.set_modified(std::time::SystemTime::now() - 2 * LEASE).unwrap();
+        let may_remove = |needed: &str| place.may_remove(&path, |name| name == needed).unwrap();
+        assert!(may_remove("other"));
+
+        place.put(&place.path(&["segments", "1-2-3.segment"]), b"123").unwrap();
+        let mut removal = Removal { path: path.clone(), content: vec![], renewed: Instant::now() };
+        assert_eq!(place.remove_within(&mut removal, &BTreeSet::new(), false).unwrap().files, 1);
+        assert_eq!((may_remove("1-2-3.segment"), may_remove("other"), place.exists(&dead).unwrap()), (true, false, false));
     }
 }

@@ -85,3 +85,15 @@ fn damage_and_interrupted_collections_do_not_block_the_rest() {
     site.ok("data", "ALTER DATABASE SET ARCHIVE TO 'bucket'");
     assert_eq!(site.restored("LATEST", SUM).unwrap(), "101");
 }
+
+#[test]
+fn an_archive_does_not_wait_for_a_dead_collection_of_other_segments() {
+    let site = filled();
+    site.ok("data", "ALTER DATABASE SET ARCHIVE TO 'bucket'; ALTER DATABASE SET ARCHIVE OFF");
+    let doomed = zstd::encode_all(&br#"["9-0000000000000000-1.segment"]"#[..], 0).unwrap();
+    fs::create_dir_all(site.path("bucket/removing")).and_then(|()| fs::write(site.path("bucket/removing/1"), doomed)).unwrap();
+    let began = std::time::Instant::now();
+    site.ok("data", "ALTER DATABASE SET ARCHIVE TO 'bucket'; INSERT INTO t VALUES (1); CREATE MILESTONE 'm'");
+    assert!(began.elapsed().as_secs() < 300, "the lock of a collection lasts 600 seconds");
+    assert_eq!(site.restored("MILESTONE 'm'", SUM).unwrap(), "101");
+}

@@ -62,6 +62,7 @@ impl ArchiveStatus {
         match self.error {
             Some(_) => "failing",
             None if self.lag > LATE => "late",
+            None if self.windows.is_empty() => "starting",
             None => "current",
         }
     }

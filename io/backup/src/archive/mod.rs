@@ -69,11 +69,11 @@ fn decompress(place: &Place<'_>, path: &Path, frames: &[u8]) -> Result<Vec<u8>> 
 }
 
 /// Compressed JSON.
-fn encode(place: &Place<'_>, value: &impl Serialize) -> Result<Vec<u8>> {
+pub(crate) fn encode(place: &Place<'_>, value: &impl Serialize) -> Result<Vec<u8>> {
     compress(place, &serde_json::to_vec(value).map_err(|error| place.failed(error))?)
 }
 
-fn decode<T: DeserializeOwned>(place: &Place<'_>, path: &Path, frames: &[u8]) -> Result<T> {
+pub(crate) fn decode<T: DeserializeOwned>(place: &Place<'_>, path: &Path, frames: &[u8]) -> Result<T> {
     serde_json::from_slice(&decompress(place, path, frames)?).map_err(|error| place.damaged(path, error))
 }
 

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use object_store::path::Path;
 use serde::{Deserialize, Serialize};
 use stoa_columnstore::internal::{AddedSegment, ArchivedLog, ArchivedRecord, Continuity};
 use stoa_columnstore::{BackupSource, FileFingerprint, Position, VerifiedFile};
@@ -212,7 +213,8 @@ impl Uploader<'_> {
         let paths = Vec::from_iter(files.keys().map(|name| place.path(&["segments", name])));
         let (mut lengths, mut damaged) = (place.lengths(&paths)?, Vec::new());
         if lengths.iter().any(Option::is_some) {
-            place.wait_for_removals(&self.timeline.path(&announcement))?;
+            let matters = |removal: &Path| place.may_remove(removal, |name| files.contains_key(name));
+            place.wait_for_removals(&self.timeline.path(&announcement), &matters)?;
             (lengths, damaged) = (place.lengths(&paths)?, place.list(DAMAGED)?);
         }
         let (mut uploads, mut marks) = (SegmentUploads::new(place), Vec::new());
