@@ -120,6 +120,12 @@ install_pipelines() {
         "$tools/pipelines/bin/python" -B ci/pipelines/tests/debezium.py
 }
 
+install_soak() {
+    have_kafka_tools && have_seaweedfs && have javac default-jdk-headless && have mvn maven && have_postgresql &&
+        pip_install "$tools/soak" pytest==9.2.0 PyMySQL==1.2.4 cryptography boto3==1.45.11 confluent-kafka==2.16.2 'psycopg[binary]==3.3.11' &&
+        "$tools/soak/bin/python" -B ci/pipelines/tests/apache_kafka.py
+}
+
 arm_target=aarch64-unknown-linux-gnu
 
 rust_targets_arm() { [ -d "$(rustc --print sysroot)/lib/rustlib/$arm_target" ]; }

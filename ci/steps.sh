@@ -126,11 +126,16 @@ step_statements() { "$python" ci/statements.py --stoa "$stoa"; }
 step_console() { "$python" ci/console.py --stoa "$stoa"; }
 step_dashboard() { "$python" ci/dashboard.py --stoa "$stoa" --prometheus "$tools/prometheus/usr/bin/prometheus"; }
 
-step_pipelines() (
-    export WEED="$tools/seaweedfs/bin/weed" PYTHONDONTWRITEBYTECODE=1
+# Builds $work/stoa-kafka.
+build_with_kafka() {
     # Selecting a test of the workspace gives libraries the features that they have in `build`, so they are not compiled again.
     cargo test --workspace --features stoa/kafka --no-run --locked --test sqllogictest
     cp "$target/debug/stoa" "$work/stoa-kafka"
+}
+
+step_pipelines() (
+    export WEED="$tools/seaweedfs/bin/weed" PYTHONDONTWRITEBYTECODE=1
+    build_with_kafka
     # The backup tests that do not edit the files of a backup. Cargo also puts the binary of `build` back.
     "$tools/pipelines/bin/python" ci/pipelines/tests/seaweed.py cargo test --workspace --locked --test suite -- --include-ignored \
         backup::a_backup_is_one_state backup::another_cluster backups::an_older_backup s3::backups_in s3::large_segments
@@ -150,6 +155,12 @@ step_mirror() {
 step_lake() {
     STOA="$stoa" WEED="$tools/seaweedfs/bin/weed" PYTHONDONTWRITEBYTECODE=1 PYTHONPATH=ci/pipelines/tests \
         "$tools/lake/bin/pytest" --quiet -p no:cacheprovider --basetemp "$work/lake" ci/lake/tests
+}
+
+# One round of faults, at a load that a debug build can bear.
+step_soak() {
+    build_with_kafka
+    ci/soak/run --stoa "$work/stoa-kafka" --minutes 3 --seed 1 --rate 0.2 --patience 2
 }
 
 step_views() {

@@ -1,0 +1,92 @@
+"""What an administrator does to a running cluster. A fault can interrupt any statement, so each can be repeated."""
+
+import random
+import re
+from collections.abc import Callable
+
+from .client import GENERIC, Client
+from .cluster import DATABASE, Cluster, Member
+from .journal import wait_until
+from .mirror import Mirror
+
+# Before the first split.
+PARTITIONS = 3
+TABLES = ("accounts", "ledger", "orders", "clicks", "leases")
+# Each table alternates between the two statements of a pair.
+INSTANT = [("ALTER TABLE {} ADD COLUMN IF NOT EXISTS note INT DEFAULT 7 FIRST", "ALTER TABLE {} DROP COLUMN IF EXISTS note")]
+REBUILDING = [
+    ("ALTER TABLE {} SORT KEY (amount)", "ALTER TABLE {} SORT KEY (id)"),
+    ("ALTER TABLE {} ALTER COLUMN amount TYPE DECIMAL(18, 0)", "ALTER TABLE {} ALTER COLUMN amount TYPE BIGINT"),
+    ("ALTER TABLE {} SHARD KEY (id)", "ALTER TABLE {} SHARD KEY ()"),
+]
+INDEXING = [("CREATE INDEX IF NOT EXISTS by_amount ON {} (amount)", "DROP INDEX IF EXISTS by_amount ON {}")]
+# The manual requires online leaves for these operations.
+REFUSALS = re.compile("requires an online leaf in availability group")
+SPLIT = "split partitions"
+MOVING = ("rebalance", "replace a leaf", SPLIT)
+
+
+class Administrator(Client):
+    def is_transient(self, code: int, message: str) -> bool:
+        return super().is_transient(code, message) or (code == GENERIC and bool(REFUSALS.search(message)))
+
+
+class Operations:
+    def __init__(self, cluster: Cluster, mirror: Mirror, chance: random.Random) -> None:
+        self.cluster, self.chance = cluster, chance
+        self.partitions = PARTITIONS
+        self.applied: set[str] = set()
+        self.replaced: tuple[Member, Member] | None = None
+        self.kinds: dict[str, Callable[[], None]] = {
+            "rebalance": self.rebalance,
+            "replace a leaf": self.replace_leaf,
+            SPLIT: self.split,
+            "alter tables instantly": lambda: self.alter(INSTANT),
+            "rebuild tables": lambda: self.alter(REBUILDING),
+            "change indexes": lambda: self.alter(INDEXING),
+            "alter the mirror's source": mirror.change_schema,
+        }
+
+    def run(self, statement: str, is_done: Callable[[Client], bool] = lambda _: False) -> None:
+        def attempt() -> bool:
+            with Administrator(self.cluster) as client:
+                if not is_done(client):
+                    client.sql(statement)
+            return True
+
+        self.cluster.journal.say(f"  {statement}")
+        wait_until(statement, attempt)
+
+    def rebalance(self) -> None:
+        self.run(f"REBALANCE PARTITIONS ON {DATABASE}")
+
+    def replace_leaf(self) -> None:
+        def has(client: Client, leaf: Member) -> bool:
+            return any(f"{row['Host']}:{row['Port']}" == leaf.link.address for row in client.records("SHOW LEAVES"))
+
+        old = self.chance.choice(self.cluster.leaves[1:])
+        new = self.cluster.start_member(old.name, old.group)
+        self.run(f"ADD LEAF '{new.link.address}' INTO GROUP {new.group}", lambda client: has(client, new))
+        self.rebalance()
+        self.run(f"REMOVE LEAF '{old.link.address}'", lambda client: not has(client, old))
+        self.replaced = old, new
+
+    def retire_replaced_leaf(self) -> None:
+        """Call it after the concurrent fault, which may restart that leaf."""
+        if self.replaced:
+            (old, new), self.replaced = self.replaced, None
+            self.cluster.leaves[self.cluster.leaves.index(old)] = new
+            old.destroy()
+
+    def split(self) -> None:
+        def count(client: Client) -> int:
+            return len({row["Ordinal"] for row in client.records(f"SHOW PARTITIONS ON {DATABASE}")})
+
+        self.run(f"ALTER DATABASE {DATABASE} SPLIT PARTITIONS", lambda client: count(client) > self.partitions)
+        self.partitions *= 2
+
+    def alter(self, pairs: list[tuple[str, str]]) -> None:
+        for table in self.chance.sample(TABLES, 3):
+            change, reverse = (statement.format(table) for statement in self.chance.choice(pairs))
+            self.run(reverse if change in self.applied else change)
+            self.applied ^= {change}
