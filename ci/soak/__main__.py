@@ -24,7 +24,7 @@ from .client import Client, Observer, Row
 from .cluster import DATABASE, Cluster
 from .expiry import Expiry
 from .faults import Faults
-from .journal import DEADLINE, Journal, require, wait_until
+from .journal import DEADLINE, Journal, Violation, require, wait_until
 from .kafka import Kafka
 from .mirror import Mirror
 from .model import Span
@@ -71,7 +71,12 @@ class Soak:
         try:
             with closing(cluster):
                 cluster.start(coordinators)
-                yield cluster
+                try:
+                    yield cluster
+                except Violation:
+                    with Observer(cluster) as observer:
+                        observer.report_state()
+                    raise
         finally:
             cluster.check_logs()
 

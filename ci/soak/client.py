@@ -16,6 +16,7 @@ from .model import Span
 Row = tuple[Any, ...]
 
 GENERIC, LOCK_TIMEOUT, ROLLED_BACK = 1105, 1205, 1213
+DEADLOCK_PREFIX = "Deadlock found when trying to get lock; try restarting transaction: "
 CONNECTION_ERRORS = (2003, 2006, 2013)
 # The MySQL port reports retryable and fatal errors with the same number.
 UNKNOWN_OUTCOME = re.compile("outcome is unknown")
@@ -24,6 +25,11 @@ CONFLICT = re.compile("another transaction|deadlock detected|is still committing
 # Seconds after which a session moves to the next coordinator.
 SESSION_LIFE = 20
 NUMBERS = itertools.count()
+DIAGNOSTICS = (
+    *(f"SHOW {what}" for what in ("AGGREGATORS", "LEAVES", "PARTITIONS", "REBALANCE STATUS", "ARCHIVE")),
+    "SELECT pipeline_name, state, retries, last_error FROM information_schema.PIPELINES",
+    "SELECT * FROM information_schema.PROCESSLIST WHERE time > 10 AND info IS NOT NULL",
+)
 
 
 class Client:
@@ -71,7 +77,7 @@ class Client:
             yield
             self.last_success = began
         except pymysql.Error as error:
-            code, message = error.args[0], str(error.args[-1])
+            code, message = error.args[0], str(error.args[-1]).removeprefix(DEADLOCK_PREFIX)
             text = f"error {code}: {message}"
             is_conflict = self.contends and code == ROLLED_BACK and bool(CONFLICT.search(message))
             is_unknown = code in CONNECTION_ERRORS or bool(UNKNOWN_OUTCOME.search(message))
@@ -133,9 +139,8 @@ class Observer(Client):
     """Reads the state of the cluster through the coordinators that are running."""
 
     def next_coordinator(self) -> Member:
-        while (coordinator := super().next_coordinator()).is_frozen or coordinator.is_killed:
-            time.sleep(0.01)
-        return coordinator
+        candidates = (Client.next_coordinator(self) for _ in self.cluster.coordinators)
+        return next((member for member in candidates if not member.is_frozen and not member.is_killed), self.cluster.coordinators[0])
 
     def leader(self) -> Member | None:
         leaders = [f"{row['Host']}:{row['Port']}" for row in self.records("SHOW AGGREGATORS") if row["Role"] == "leader"]
@@ -146,6 +151,11 @@ class Observer(Client):
         roles = [row["Role"] for row in self.records(f"SHOW PARTITIONS ON {DATABASE}")]
         is_redundant = len(roles) == 2 * roles.count("Master") == 2 * roles.count("Slave")
         return is_redundant and all(row["State"] == "online" for row in nodes) and self.leader() is not None
+
+    def report_state(self) -> None:
+        for query in DIAGNOSTICS:
+            with suppress(Interrupted, Violation):
+                self.cluster.journal.say("\n  ".join([query, *map(str, self.records(query))]))
 
     def await_health(self) -> None:
         def is_healthy_everywhere() -> bool:

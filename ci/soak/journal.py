@@ -50,7 +50,7 @@ def wait_until(what: str, condition: Callable[[], object]) -> None:
 
 
 def without_numbers(message: str) -> str:
-    return re.sub(r"\d+", "N", message)[:200]
+    return re.sub(r"(?<!error )\b\d[\d.:]*", "N", message)[:240]
 
 
 class Journal:
