@@ -11,6 +11,7 @@ from .workload import Activity, Workload, require_running
 
 ITEMS, DEPOTS, KEPT = 2000, 10, 1000
 TABLES = ("stock", "depots", "movements", "progress")
+TOTALS = f"SELECT movements, {', '.join(f'(SELECT coalesce(sum(amount), 0) FROM {table})' for table in TABLES[:3])} FROM progress"
 SCHEMA = (
     "CREATE TABLE stock (id int PRIMARY KEY, depot int, amount int)",
     "CREATE TABLE depots (id int PRIMARY KEY, amount int)",
@@ -46,7 +47,7 @@ class Mirror(Workload):
         wait_until("the first copy of the mirror", lambda: self.is_streaming(client))
 
     def activities(self) -> list[Activity]:
-        return [Activity("mirror source", 15, self.move, user=None)]
+        return [Activity("mirror source", 15, self.move, user=None), Activity("mirror totals", 5, lambda client, _: self.check_totals(client))]
 
     def move(self, _: Client, chance: random.Random) -> None:
         number, item, amount = len(self.states), chance.randrange(ITEMS), chance.randint(1, 99)
@@ -64,6 +65,12 @@ class Mirror(Workload):
 
     def change_schema(self) -> None:
         self.source.sql(*next(self.schema_changes))
+
+    def check_totals(self, client: Client) -> None:
+        """Cheap enough to run often, and so to notice a brief inconsistency."""
+        ((number, *found),) = client.sql(TOTALS)
+        total, kept = sum(self.states[number]), sum(self.states[number]) - sum(self.states[max(number - KEPT, 0)])
+        require(found == [total, total, kept], f"at transaction {number}, the totals are {found} instead of {[total, total, kept]}")
 
     def check(self, client: Client) -> None:
         with client.snapshot() as span:

@@ -17,7 +17,9 @@ from .workload import Activity, Workload
 # Splits cannot be undone and raise the use of resources, so they all happen in the first third of a run.
 SPLITS = 2
 # In seconds.
-LONGEST_CALM, LONGEST_OFFSET = 30, 1.5
+LONGEST_CALM = 30
+# Bounds for the time from an operation to its fault. The small one hits even a fast statement.
+OFFSETS = (-1.5, 0.3, 1.5)
 
 
 def await_background(cluster: Cluster, workloads: list[Workload], archive: Archive) -> None:
@@ -42,7 +44,7 @@ class Schedule:
         while True:
             faults, operations = (chance.sample(list(kinds), len(kinds)) for kinds in (self.faults.kinds, self.operations.kinds))
             for fault, operation in zip(faults, operations, strict=True):
-                elapsed, offset = time.time() - start, chance.uniform(-LONGEST_OFFSET, LONGEST_OFFSET)
+                elapsed, offset = time.time() - start, chance.choice(OFFSETS) * chance.random()
                 if elapsed >= seconds and self.episodes >= len(faults):
                     return
                 if operation == SPLIT and splits > 0 and (splits == SPLITS or elapsed > seconds / 4):

@@ -41,7 +41,8 @@ class Transfers(Workload):
             teller.create(client)
 
     def activities(self) -> list[Activity]:
-        return [Activity("transfer", 6, partial(self.transfer, teller), contends=True) for teller in range(len(LEVELS))]
+        tellers = [Activity("transfer", 6, partial(self.transfer, teller), contends=True) for teller in range(len(LEVELS))]
+        return [*tellers, Activity("transfers total", 5, lambda client, _: self.check_total(client))]
 
     def transfer(self, teller: int, client: Client, chance: random.Random) -> None:
         history, span = self.tellers[teller], Span(time.time())
@@ -55,6 +56,10 @@ class Transfers(Workload):
             client.change(f"INSERT INTO ledger (teller, id, payer, payee, amount) VALUES {books.last}", 1)
             client.change(f"DELETE FROM ledger WHERE teller = {teller} AND id = {head.state.count - LEDGER}", int(books.count > LEDGER))
             history.commit(client, head, books)
+
+    def check_total(self, client: Client) -> None:
+        """Outside a transaction, a query gets its snapshot in another way."""
+        require_rows("the total of accounts", client.sql("SELECT count(*), sum(amount) FROM accounts"), [(ACCOUNTS, ACCOUNTS * OPENING_BALANCE)])
 
     def check(self, client: Client) -> None:
         with client.snapshot() as span:

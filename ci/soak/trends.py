@@ -1,7 +1,6 @@
 """Samples of resources and latency outside disturbances, and whether they level off."""
 
 import os
-import statistics
 import threading
 import time
 from collections import defaultdict
@@ -9,8 +8,9 @@ from contextlib import suppress
 from pathlib import Path
 
 from .archive import Archive
+from .client import Observer
 from .cluster import Cluster, Member
-from .journal import Journal
+from .journal import Interrupted, Journal
 from .workload import Activity
 
 # The last third of a run may exceed the middle third by this factor plus this amount.
@@ -23,9 +23,14 @@ TOLERANCES = {
     "p50 ms": (1.30, 5),
     "p99 ms": (2.00, 50),
 }
+QUANTILES = {"p50 ms": 0.5, "p99 ms": 0.99}
+# A leaf needs less while it has no masters, so a median would depend on the faults.
+RESOURCE_QUANTILE = 0.9
 # A shorter run is still warming up in its middle third.
 JUDGED_MINUTES = 30
 INTERVAL = 2
+# The leader runs the pipelines, the TTL and the archive, so its samples are compared only with each other.
+LEADING = " leading"
 MIB = 1 << 20
 
 Series = list[tuple[float, float]]
@@ -46,7 +51,7 @@ def measure(member: Member) -> dict[str, float]:
 def summarize(quantity: str, values: list[float]) -> float | None:
     if not values:
         return None
-    return sorted(values)[int(len(values) * 0.99)] if quantity == "p99 ms" else statistics.median(values)
+    return sorted(values)[int(len(values) * QUANTILES.get(quantity, RESOURCE_QUANTILE))]
 
 
 class Trends:
@@ -55,14 +60,17 @@ class Trends:
         self.series: dict[tuple[str, str], Series] = defaultdict(list)
         self.archive_listed = 0.0
 
-    def sample(self) -> None:
+    def sample(self, observer: Observer) -> None:
         now, found = time.time(), {}
         if not self.cluster.journal.is_calm(now):
+            observer.close()
             return
+        observer.connect()
+        leader = observer.leader()
         for member in self.cluster.members:
             # A fault may begin meanwhile.
             with suppress(FileNotFoundError, ProcessLookupError, KeyError):
-                found[member.name] = measure(member)
+                found[member.name + LEADING * (member is leader)] = measure(member)
         if now > self.archive_listed + 10 * INTERVAL:
             self.archive_listed, sizes = now, self.archive.sizes()
             found["archive"] = {"files": len(sizes), "data MiB": sum(sizes) / MIB}
@@ -72,10 +80,11 @@ class Trends:
                     self.series[subject, quantity].append((now, value))
 
     def watch(self, stopped: threading.Event) -> None:
-        while not stopped.wait(INTERVAL):
-            with self.cluster.journal.recording("sampling"):
-                self.cluster.check_processes()
-                self.sample()
+        with Observer(self.cluster) as observer:
+            while not stopped.wait(INTERVAL):
+                with self.cluster.journal.recording("sampling"), suppress(Interrupted):
+                    self.cluster.check_processes()
+                    self.sample(observer)
 
     def add_latencies(self, activities: list[Activity]) -> None:
         for activity in activities:
@@ -89,20 +98,20 @@ class Trends:
     def judge(self, journal: Journal, start: float, end: float) -> None:
         third, is_long = (end - start) / 3, end - start >= 60 * JUDGED_MINUTES
         restarted = {member.name for member in self.cluster.coordinators[1:] + self.cluster.leaves[1:]}
-        lines, failures = [f"{'':16}{'':12}{'first':>9}{'middle':>9}{'last':>9}{'limit':>9}"], []
-        for (subject, quantity), series in self.series.items():
+        lines, failures = [f"{'':22}{'':12}{'first':>9}{'middle':>9}{'last':>9}{'limit':>9}"], []
+        for (subject, quantity), series in sorted(self.series.items(), key=lambda item: ("ms" in item[0][1], item[0][0])):
             thirds = [summarize(quantity, [value for at, value in series if (at - start) // third == part]) for part in range(3)]
             (factor, slack), (_, middle, last) = TOLERANCES[quantity], thirds
             limit = None if middle is None else middle * factor + slack
             # The memory of a restarted node depends on the time of its last restart.
-            if not is_long or (quantity == "RSS MiB" and subject in restarted):
+            if not is_long or (quantity == "RSS MiB" and subject.removesuffix(LEADING) in restarted):
                 verdict = "not judged"
             elif limit is None or last is None:
-                verdict = "NO SAMPLES"
+                verdict = "not judged" if subject.startswith("coordinator") else "NO SAMPLES"
             else:
                 verdict = "level" if last <= limit else "GROWS"
             cells = "".join(f"{'-':>9}" if value is None else f"{value:9.1f}" for value in (*thirds, limit))
-            lines.append(f"{subject:16}{quantity:12}{cells}  {verdict}")
+            lines.append(f"{subject:22}{quantity:12}{cells}  {verdict}")
             failures += [f"trend: {subject}, {quantity}: {verdict.lower()}"] * verdict.isupper()
         journal.say("trends by third of the run, outside disturbances:\n" + "\n".join(lines))
         for failure in failures:
