@@ -262,6 +262,19 @@ fn a_later_header_in_another_order_rejects_its_file() {
 }
 
 #[test]
+fn a_second_header_with_another_order_is_never_skipped() {
+    let place = Place::new();
+    place.file("in/repeated", "id,qty,price\n1,2,100\nid,qty,price\n2,2,100\n");
+    place.file("in/reordered", "id,qty,price\n3,2,100\nid,price,qty\n4,100,2\n");
+    place.csv(&create(COLUMNS, "IGNORE 1 LINES").replace("INTO", "SKIP ALL ERRORS INTO"));
+    assert_eq!(place.csv(&format!("{START}; SELECT * FROM t ORDER BY id")), "id,qty,price\n1,2,100\n2,2,100\n");
+    assert!(place.csv(ERRORS).contains("line 3 is another header"));
+    let copy = |name: &str| format!("COPY t FROM 'in/{name}' (format csv, skip_bad_rows 5)");
+    fails(&place.run(&copy("reordered")), "line 3 is another header");
+    assert_eq!(place.csv(&format!("{}; SELECT sum(qty) AS n FROM t", copy("repeated"))), "n\n8\n");
+}
+
+#[test]
 fn copy_refuses_a_json_array_that_was_cut_between_objects() {
     let place = Place::new();
     place.csv("CREATE TABLE t (id INT, l JSON)");

@@ -156,6 +156,11 @@ impl Taken<'_> {
         parsed.bad.sort_by_key(|bad| bad.line);
         for mut bad in parsed.bad.drain(..) {
             bad.line += first;
+            // Skipping it would load the following rows into the wrong columns.
+            if layout.is_other_header(&bad.text) {
+                let what = format!("line {} is another header that reorders the columns: split the file there", bad.line);
+                return Err(Error::content(self.path, what).into());
+            }
             sink.bad_row(self.path, &bad)?;
         }
         if let Some(mut bad) = parsed.failure.take() {

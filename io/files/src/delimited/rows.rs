@@ -15,6 +15,7 @@ use super::records::{Flaw, Kind, MAX_FIELDS, Records, Splitter};
 use super::types::is_canonical_number;
 use super::width::{Fit, Trailing, Width};
 use crate::json::{Keys, Objects, is_absent};
+use crate::table::name_position;
 use crate::values::{Column, Texts, TypeMismatch, check_nulls, is_null_word};
 use crate::{BadRow, Place, Table};
 
@@ -220,6 +221,19 @@ impl Layout {
         let mut parser = self.parser(text, false);
         records.clear();
         (0..count).all(|_| self.record(&mut parser, records) == Ok(true)).then(|| parser.at())
+    }
+
+    /// Whether a bad row is a second header that has the columns in another order than the first.
+    pub(super) fn is_other_header(&self, text: &str) -> bool {
+        let mut record = Records::default();
+        let is_delimited = self.dialect.header && self.keys.is_none();
+        if !is_delimited || !matches!(Splitter::new(text.as_bytes(), true, &self.dialect.syntax).read(&mut record), Ok(true)) {
+            return false;
+        }
+        let names = Vec::from_iter((0..record.fields()).map(|at| String::from_utf8_lossy(record.field(at).0).into_owned()));
+        let places = self.table.columns.iter().zip(&self.columns);
+        let moved = Vec::from_iter(places.filter_map(|(column, at)| Some(name_position(names.iter(), &column.name)? != (*at)?)));
+        moved.len() >= 2 && 2 * moved.len() >= self.columns.iter().flatten().count() && moved.contains(&true)
     }
 
     /// Converts the records.

@@ -49,7 +49,10 @@ impl Csv {
             Start::Header(header) => csv.use_header(fields, header, head),
             Start::Misfit(_, reason) => return Err(reason),
             Start::Record(_) | Start::Unknown if part.from.needs_header => return Err(LOST_HEADER.to_owned()),
-            Start::Record(_) | Start::Unknown => csv.report_unused_header(fields, head),
+            Start::Record(_) | Start::Unknown => {
+                csv.report_unused_header(fields, head);
+                csv.checks_headers |= csv.ignores_fitting_header(fields, head);
+            }
         }
         csv.check_number_format(fields, head).map(|()| Some(csv))
     }

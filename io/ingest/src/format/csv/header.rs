@@ -180,6 +180,15 @@ impl Csv {
         Resemblance::of(&line.names(), &expected, self.width.fields).is_reordered
     }
 
+    /// Whether IGNORE n LINES skips a header that has the fields in their order.
+    pub(super) fn ignores_fitting_header(&self, fields: &Fields, head: Head<'_>) -> bool {
+        let field_names = simplified_names(fields);
+        self.leading_lines(head).take_while(|line| line.number <= self.ignored_lines()).any(|line| {
+            let resemblance = Resemblance::of(&line.names(), &field_names, self.width.fields);
+            resemblance.is_likely && !resemblance.is_reordered
+        })
+    }
+
     /// Warns of a header in a file that is loaded by position.
     pub(super) fn report_unused_header(&self, fields: &Fields, head: Head<'_>) {
         let field_names = simplified_names(fields);

@@ -64,8 +64,8 @@ pub(super) struct Csv {
     cells: Vec<Option<usize>>,
     /// Lines precede the header.
     has_titles: bool,
-    /// There is no IGNORE n LINES.
-    detects_headers: bool,
+    /// A later header must have the order of the fields. With IGNORE n LINES, only if the ignored header has.
+    checks_headers: bool,
 }
 
 impl Csv {
@@ -81,7 +81,7 @@ impl Csv {
             commas: is_open.then(|| Dialect::new(clauses.comma_syntax(), &clauses)),
             has_custom_separators,
             has_titles: false,
-            detects_headers: clauses.skip.is_none(),
+            checks_headers: clauses.skip.is_none(),
             has_strict_lines: matches!(clauses.terminator(), b"\n" | b"\r\n"),
             width: Width { fields: width, null_padding: clauses.null_padding, trailing },
             cells: (0..fields).map(|at| (at < width).then_some(at)).collect(),
@@ -208,7 +208,7 @@ impl TextFormat for Csv {
     }
 
     fn reorders(&self, fields: &Fields, record: &[u8]) -> bool {
-        self.detects_headers && self.is_other_header(fields, record)
+        self.checks_headers && self.is_other_header(fields, record)
     }
 
     #[inline]
