@@ -73,8 +73,8 @@ impl Folder {
             Some(root) => listing.files.push(found(self.root.clone(), &root)?),
         }
         while let Some((folder, positions)) = listing.pending.pop() {
-            // The dot also requires the permission to enter it.
-            let entries = match existing(&folder, fs::read_dir(folder.join("."))) {
+            // Looking up the dot requires the permission to enter it.
+            let entries = match existing(&folder, fs::metadata(folder.join(".")).and_then(|_| fs::read_dir(&folder))) {
                 Err(error @ Error::Denied(_)) if folder != self.root => {
                     unlisted.push(Unlisted { folder, error });
                     continue;
