@@ -113,6 +113,8 @@ def test_a_new_table_cannot_be_read_before_its_copy(source, mirror):
         source.sql("CREATE TABLE b (id int PRIMARY KEY); INSERT INTO b VALUES (2)")
         eventually(lambda: ("b",) in mirror.sql("SHOW TABLES"))
         assert "until pipeline m has copied it" in mirror.stoa.error("SELECT count(*) FROM a, b")
+        mirror.stoa.coordinators[0].restart()
+        eventually(lambda: "until pipeline m has copied it" in mirror.stoa.error("SELECT * FROM b"))
         assert mirror.sql("SELECT count(*) FROM a") == [(0,)]
     mirror.check("a", "b")
 
