@@ -2,6 +2,7 @@
 
 import random
 import time
+from contextlib import suppress
 from datetime import datetime
 from typing import Any
 
@@ -10,7 +11,7 @@ from seaweed import BUCKET
 
 from .client import Client, Row
 from .cluster import DATABASE, Cluster
-from .journal import require, require_rows
+from .journal import Interrupted, require, require_rows
 from .model import Span
 from .workload import Workload
 
@@ -66,7 +67,7 @@ class Archive:
             admin.database = None
             admin.sql(f"RESTORE DATABASE {DATABASE} FROM '{LOCATION}' AT {target}")
             for workload in workloads:
-                with journal.recording(f"{workload.name} at {target}"):
+                with journal.recording(f"{workload.name} at {target}"), suppress(Interrupted):
                     workload.check(client)
             if expected:
                 with journal.recording(f"contents at {target}"):

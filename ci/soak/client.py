@@ -21,6 +21,8 @@ CONNECTION_ERRORS = (2003, 2006, 2013)
 # The MySQL port reports retryable and fatal errors with the same number.
 UNKNOWN_OUTCOME = re.compile("outcome is unknown")
 RETRYABLE = re.compile("try again|run the statement again|use another coordinator|this coordinator is (fenced|starting)|is offline|a majority of the")
+# A mirror refuses reads of a table while it swaps in a new definition, and so does a restore of that moment.
+WITHHELD = re.compile("cannot be read until pipeline")
 CONFLICT = re.compile("another transaction|deadlock detected|is still committing")
 # Seconds after which a session moves to the next coordinator.
 SESSION_LIFE = 20
@@ -87,7 +89,8 @@ class Client:
                 raise Violation(f"no reply within {DEADLINE} s to {statement[:200]}") from None
             if not is_unknown and not self.is_transient(code, message):
                 raise Violation(f"{text}, in {statement[:200]}") from None
-            if not is_conflict and journal.is_calm(self.last_success):
+            was_withheld = self.restored and WITHHELD.search(message) and journal.was_disturbed(self.restored.latest)
+            if not is_conflict and not was_withheld and journal.is_calm(self.last_success):
                 raise Violation(f"without a fault, {text}, in {statement[:200]}") from None
             journal.tolerate(text)
             raise Interrupted(text, is_unknown) from None

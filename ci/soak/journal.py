@@ -58,6 +58,7 @@ class Journal:
         self.violations: Counter[str] = Counter()
         self.tolerated: Counter[str] = Counter()
         self.calm_since = 0.0
+        self.disturbances: list[tuple[float, float]] = []
         self.lock = threading.Lock()
 
     def say(self, message: str) -> None:
@@ -88,9 +89,13 @@ class Journal:
 
     @contextmanager
     def disturbance(self) -> Iterator[None]:
-        self.calm_since = math.inf
+        began, self.calm_since = time.time(), math.inf
         yield
         self.calm_since = time.time()
+        self.disturbances.append((began, self.calm_since))
+
+    def was_disturbed(self, instant: float) -> bool:
+        return any(began <= instant <= ended for began, ended in self.disturbances)
 
     def is_calm(self, since: float) -> bool:
         return self.calm_since <= since

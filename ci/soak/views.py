@@ -12,8 +12,8 @@ VIEWS = {
     "ledger_totals": "SELECT teller, count(*) AS n, sum(amount) AS total, max(id) AS newest FROM ledger GROUP BY teller",
     "region_totals": "SELECT name, count(*) AS n, max(amount) AS largest FROM orders JOIN regions ON region = regions.id GROUP BY name",
     "click_totals": "SELECT part, id % 16 AS bucket, count(*) AS n, sum(amount) AS total FROM clicks GROUP BY 1, 2",
-    "stock_totals": "SELECT depot, count(*) AS n, sum(amount) AS total FROM stock GROUP BY depot",
     "lease_totals": "SELECT batch % 10 AS bucket, count(*) AS n, sum(amount) AS renewals, min(id) AS oldest FROM leases GROUP BY 1",
+    "stock_totals": "SELECT depot, count(*) AS n, sum(amount) AS total FROM stock GROUP BY depot",
 }
 
 
