@@ -1,10 +1,12 @@
 //! Keeps a mirror from harming its source, which cannot update a published table that has lost its replica identity.
 
+use std::sync::mpsc::{self, RecvTimeoutError};
+
 use stoa_exec::CancelToken;
 use stoa_ingest::internal::mirror::{ChangeSource, Described, Settings, SourceTable};
 
 use super::{POLL_INTERVAL, open};
-use crate::{Result, wait};
+use crate::Result;
 
 /// The tables that can be published.
 pub(super) fn fit_tables(found: &[Described]) -> Vec<&SourceTable> {
@@ -36,10 +38,13 @@ pub(super) fn during<T>(settings: &Settings, work: impl FnOnce() -> T) -> T {
     }
     let done = CancelToken::default();
     std::thread::scope(|scope| {
-        let _stop = CancelOnDrop(&done);
-        let watching = || {
-            while wait(POLL_INTERVAL, &done).is_ok() {
-                if let Err(error) = watch(settings, &done) {
+        // A waiter notices a cancellation only at intervals, which would delay every batch. The end of a channel wakes it at once.
+        let (_running, ended) = mpsc::channel::<()>();
+        let (_stop, done) = (CancelOnDrop(&done), &done);
+        let watching = move || {
+            let pause = || ended.recv_timeout(POLL_INTERVAL) == Err(RecvTimeoutError::Timeout);
+            while pause() {
+                if let Err(error) = watch(settings, done, &pause) {
                     tracing::debug!(%error, "stopped polling the catalog of a mirror's source");
                 }
             }
@@ -51,8 +56,8 @@ pub(super) fn during<T>(settings: &Settings, work: impl FnOnce() -> T) -> T {
     })
 }
 
-/// Ends only with an error, or when it is cancelled.
-fn watch(settings: &Settings, done: &CancelToken) -> Result<()> {
+/// Polls until `pause` returns false.
+fn watch(settings: &Settings, done: &CancelToken, pause: &dyn Fn() -> bool) -> Result<()> {
     let (mut source, mut checked) = (open(settings, done)?, None);
     loop {
         let digest = Some(source.digest(&[])?);
@@ -60,6 +65,8 @@ fn watch(settings: &Settings, done: &CancelToken) -> Result<()> {
             unpublish_unfit(&mut *source)?;
             checked = digest;
         }
-        wait(POLL_INTERVAL, done)?;
+        if !pause() {
+            return Ok(());
+        }
     }
 }
