@@ -292,15 +292,17 @@ fn copy_refuses_a_json_array_that_was_cut_between_objects() {
 fn a_json_array_that_was_cut_is_reported_where_bad_rows_are_skipped() {
     let place = Place::new();
     place.csv(&create("id INT", "FORMAT JSON").replace("INTO", "SKIP ALL ERRORS INTO"));
-    for (name, text, is_cut) in
-        [("in/cut.json", "[{\"id\": 1},\n{\"id\": 2},\n", true), ("bad.json", "[{\"id\": 3},\n{\"id\": ]\n", false)]
-    {
+    for (name, text, is_cut) in [
+        ("in/cut.json", "[{\"id\": 1},\n{\"id\": 2},\n", true),
+        ("bad.json", "[{\"id\": 3},\n{\"id\": ]\n", false),
+        ("log.ndjson", "{\"id\": 4}\n[INFO] restart\n{\"id\": 5}\n", false),
+    ] {
         place.file(name, text);
         place.csv(&format!("COPY t FROM '{name}' (skip_bad_rows 1)"));
         let rejected = place.folder.path().join(format!("{name}.rejected"));
         assert_eq!(std::fs::read_to_string(&rejected).unwrap().contains("is not closed"), is_cut, "{name}");
         std::fs::remove_file(rejected).unwrap();
     }
-    assert_eq!(place.csv(&format!("{START}; SELECT count(*) AS n FROM t")), "n\n5\n");
+    assert_eq!(place.csv(&format!("{START}; SELECT count(*) AS n FROM t")), "n\n7\n");
     assert!(place.csv(ERRORS).contains("is not closed"));
 }

@@ -59,8 +59,8 @@ pub(crate) fn read<S: Sink>(
 ) -> std::result::Result<(), S::Error> {
     let Cutter { input, begun, quote, newline, continues } = cutter;
     let blocks = Blocks::new(begun, input, BLOCK, move |text: &[u8]| Some((end_of_records(text, quote, newline), ())));
-    let (layout, mut reader) =
-        (Arc::new(layout), Taken { path, line, rows: 0, carried: blocks.carry(MAX_RECORD), last_bracket: None, last_byte: None });
+    let (layout, carried) = (Arc::new(layout), blocks.carry(MAX_RECORD));
+    let mut reader = Taken { path, line, rows: 0, carried, last_bracket: None, last_byte: None, opens_array: false };
     let decoder = |_| {
         let (layout, mut records) = (layout.clone(), Records::default());
         move |block: &Block<()>| layout.parse(&block.text, block.is_last && !continues, &mut records)
@@ -95,6 +95,8 @@ struct Taken<'a> {
     last_bracket: Option<u8>,
     /// Apart from white space.
     last_byte: Option<u8>,
+    /// The text begins as an array of objects.
+    opens_array: bool,
 }
 
 impl Taken<'_> {
@@ -127,8 +129,8 @@ impl Taken<'_> {
 
     /// A JSON array that ends without its bracket was cut off. Where bad rows are skipped, that counts as one.
     fn check_closed<S: Sink>(&self, layout: &Layout, sink: &mut S) -> std::result::Result<(), S::Error> {
-        // A malformed last record takes the bracket with it.
-        if self.last_bracket != Some(b'[') || (layout.tolerant && self.last_byte == Some(b']')) {
+        // A skipped line can take a closing bracket with it: a malformed last record, or a line such as "[INFO] restart".
+        if self.last_bracket != Some(b'[') || (layout.tolerant && (!self.opens_array || self.last_byte == Some(b']'))) {
             return Ok(());
         }
         let bad = BadRow { line: self.line, column: None, what: UNCLOSED_ARRAY.into(), cause: Cause::Other, text: String::new() };
@@ -170,6 +172,10 @@ impl Taken<'_> {
         }
         self.line += parsed.line.max(1) - 1;
         self.last_bracket = parsed.last_bracket.or(self.last_bracket);
+        if self.last_byte.is_none() {
+            self.opens_array =
+                text.trim_ascii_start().strip_prefix(b"[").is_some_and(|rest| rest.trim_ascii_start().starts_with(b"{"));
+        }
         self.last_byte = text.trim_ascii_end().last().copied().or(self.last_byte);
         Ok(())
     }
