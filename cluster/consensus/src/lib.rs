@@ -119,7 +119,7 @@ pub enum ConsensusError {
     Refused(String),
     /// Another coordinator leads: ask that one. Nothing has changed.
     #[error("this coordinator is not the leader: {}", match .leader {
-        Some(leader) => format!("{} does", leader.address),
+        Some(leader) => format!("{} is, so try again", leader.address),
         None => "no leader is known at the moment, try again in a few seconds".to_owned(),
     })]
     NotLeader {
