@@ -21,7 +21,7 @@ CONNECTION_ERRORS = (2003, 2006, 2013)
 # The MySQL port reports retryable and fatal errors with the same number.
 UNKNOWN_OUTCOME = re.compile("outcome is unknown")
 RETRYABLE = re.compile(
-    "try again|run the statement again|use another coordinator|this coordinator is (fenced|starting|not the leader)|is offline|a majority of the"
+    "try again|run the statement again|use another coordinator|this coordinator is (fenced|starting)|is offline|a majority of the"
 )
 # A mirror refuses reads of a table while it swaps in a new definition, and so does a restore of that moment.
 WITHHELD = re.compile("cannot be read until pipeline")
