@@ -76,7 +76,7 @@ fn all_connections_are_encrypted() {
     let half = stoa(&["leaf", "--tls-cert", "cert.pem", "--data"]).arg(&data).output().unwrap();
     assert!(text(&half).contains("--tls-key"), "{}", text(&half));
     let swapped = stoa(&["leaf", "--data"]).arg(&data).arg("--tls-cert").arg(&key).arg("--tls-key").arg(&ca).output().unwrap();
-    assert!(!swapped.status.success() && text(&swapped).contains("ca.pem"), "{}", text(&swapped));
+    assert!(!swapped.status.success() && text(&swapped).contains("key.pem: it contains no certificate"), "{}", text(&swapped));
 }
 
 #[test]
