@@ -83,8 +83,8 @@ fn a_cluster_asks_its_nodes() {
     assert!(through(2, "", SAME).ends_with("\n0,true\n"));
     until("SELECT count(DISTINCT port) FROM information_schema.STORED_SEGMENTS WHERE table_name = 't'", "2");
     until("SELECT count(DISTINCT port) FROM information_schema.METRICS WHERE metric = 'process_resident_memory_bytes'", "5");
-    // What ended on one coordinator is seen through another, with its profile.
-    through(0, "", "SELECT count(*) AS slowly FROM t AS x, t AS y WHERE x.a * 3 < y.a");
+    // What ended on one coordinator is seen through another, with its profile, which is kept from 10 ms on.
+    through(0, "", "/* dialect: mysql */ SELECT sum(a) AS slowly, sleep(0.02) FROM t WHERE a % 3 = 0");
     let port = cluster.address(0).rsplit_once(':').unwrap().1.to_owned();
     let ended =
         "SELECT port, profile LIKE '%Scan t%', bytes_read > 0 FROM information_schema.STATEMENTS WHERE info LIKE '%AS slowly%'";
