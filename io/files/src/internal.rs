@@ -9,8 +9,8 @@ pub use crate::allowed::{confined, is_below_address, leaves_folders};
 pub use crate::blocks::{Block, Blocks, Carry, PendingBlock};
 use crate::decode::reason;
 pub use crate::delimited::{
-    Candidates, Fit, Separators, Spacing, TITLE_ROWS, Trailing, Unpadded, Width, candidates, has_spreadsheet_start, is_title,
-    may_group_with_points, spacing,
+    Candidates, Fit, Resemblance, Separators, Spacing, TITLE_ROWS, Trailing, Unpadded, Width, candidates, has_spreadsheet_start,
+    is_other_header, is_title, may_group_with_points, simplified, spacing,
 };
 pub use crate::filter::Bounds;
 pub use crate::foreign::wide_decimals;

@@ -12,10 +12,10 @@ use stoa_error::Cause;
 
 use super::dialect::Dialect;
 use super::records::{Flaw, Kind, MAX_FIELDS, Records, Splitter};
+use super::resemblance::is_other_header;
 use super::types::is_canonical_number;
 use super::width::{Fit, Trailing, Width};
 use crate::json::{Keys, Objects, is_absent};
-use crate::table::name_position;
 use crate::values::{Column, Texts, TypeMismatch, check_nulls, is_null_word};
 use crate::{BadRow, Place, Table};
 
@@ -231,9 +231,8 @@ impl Layout {
             return false;
         }
         let names = Vec::from_iter((0..record.fields()).map(|at| String::from_utf8_lossy(record.field(at).0).into_owned()));
-        let places = self.table.columns.iter().zip(&self.columns);
-        let moved = Vec::from_iter(places.filter_map(|(column, at)| Some(name_position(names.iter(), &column.name)? != (*at)?)));
-        moved.len() >= 2 && 2 * moved.len() >= self.columns.iter().flatten().count() && moved.contains(&true)
+        let columns = self.table.columns.iter().map(|column| column.name.as_str());
+        is_other_header(&names, columns.zip(self.columns.iter().copied()), self.width)
     }
 
     /// Converts the records.

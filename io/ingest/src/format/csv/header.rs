@@ -5,7 +5,9 @@ use arrow::array::new_null_array;
 use arrow::datatypes::DataType as Arrow;
 use memchr::memmem;
 use stoa_files::decode::{Kind, Records, is_blank};
-use stoa_files::internal::{TITLE_ROWS, is_title, match_names, name_position, names_columns};
+use stoa_files::internal::{
+    Resemblance, TITLE_ROWS, is_other_header, is_title, match_names, name_position, names_columns, simplified,
+};
 use stoa_files::{Column, Table};
 
 use super::{Csv, Reader};
@@ -73,45 +75,6 @@ impl Line {
     }
 }
 
-/// How much a line looks like a header. Case, spaces and punctuation in names do not count.
-struct Resemblance {
-    /// It names several fields that make up half of the line or of a record, or it names a field and has no number.
-    is_likely: bool,
-    /// It names that many fields, and one of them is not at its position.
-    is_reordered: bool,
-    /// It has no number, and several fields are part of a name at another position, as in `t.id,t.price,t.qty`.
-    hints_at_reordering: bool,
-}
-
-impl Resemblance {
-    /// The names in `fields` are already simplified.
-    fn of(names: &[String], fields: &[String], width: usize) -> Resemblance {
-        let names: Vec<String> = names.iter().map(|name| simplified(name)).collect();
-        let (mut named, mut is_moved) = (0, false);
-        for (at, name) in fields.iter().enumerate() {
-            if name.contains(char::is_alphabetic) && names.contains(name) {
-                named += 1;
-                is_moved |= names.get(at) != Some(name);
-            }
-        }
-        let has_many = named >= 2 && 2 * named >= names.len().min(width);
-        let has_number = names.iter().any(|name| !name.is_empty() && name.chars().all(char::is_numeric));
-        let is_elsewhere = |(at, field): &(usize, &String)| {
-            let has_field = |name: &String| name.contains(field.as_str());
-            field.contains(char::is_alphabetic) && !names.get(*at).is_some_and(has_field) && names.iter().any(has_field)
-        };
-        Resemblance {
-            is_likely: has_many || (named > 0 && !has_number),
-            is_reordered: has_many && is_moved,
-            hints_at_reordering: !has_number && fields.iter().enumerate().filter(is_elsewhere).nth(1).is_some(),
-        }
-    }
-}
-
-fn simplified(name: &str) -> String {
-    name.chars().filter(|letter| letter.is_alphanumeric()).flat_map(char::to_lowercase).collect()
-}
-
 fn simplified_names(fields: &Fields) -> Vec<String> {
     fields.targets.iter().map(|target| simplified(target.name())).collect()
 }
@@ -133,7 +96,7 @@ impl Csv {
             let (names, Line { number, offset, is_first, .. }) = (line.names(), &line);
             let has_values = self.is_record(fields, &line, names.len());
             let is_record = has_values || self.is_record(fields, &line, line.record.fields());
-            let Resemblance { is_likely, is_reordered, hints_at_reordering } = Resemblance::of(&names, &field_names, width);
+            let Resemblance { is_likely, is_reordered, hints_at_reordering, .. } = Resemblance::of(&names, &field_names, width);
             let is_placed = !line.is_continued && (*is_first || (follows_titles && names.len() > 1 && !is_record));
             if is_placed
                 && !has_values
@@ -170,14 +133,10 @@ impl Csv {
         )
     }
 
-    /// Whether a line names the fields in other cells than those of this file, as after two exports were concatenated.
+    /// See [`is_other_header`].
     pub(super) fn is_other_header(&self, fields: &Fields, text: &[u8]) -> bool {
         let Some(line) = self.leading_lines(Head { text, is_final: true }).next() else { return false };
-        let mut expected = vec![String::new(); self.width.fields];
-        for (cell, target) in self.cells.iter().zip(&fields.targets).filter_map(|(cell, target)| Some(((*cell)?, target))) {
-            expected[cell] = simplified(target.name());
-        }
-        Resemblance::of(&line.names(), &expected, self.width.fields).is_reordered
+        is_other_header(&line.names(), fields.targets.iter().map(Target::name).zip(self.cells.iter().copied()), self.width.fields)
     }
 
     /// Whether IGNORE n LINES skips a header that has the fields in their order.
