@@ -29,6 +29,7 @@ pub(crate) mod sort;
 mod state_file;
 mod states;
 mod stored;
+mod verified_file;
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
@@ -61,8 +62,9 @@ pub(crate) use opened::ticks;
 pub(crate) use state_file::NewState;
 pub use state_file::ViewState;
 pub(crate) use states::StateFolder;
-pub use stored::VerifiedFile;
-pub(crate) use stored::{SegmentDisk, StoredSegment, check_fingerprint};
+pub(crate) use stored::{SegmentDisk, StoredSegment};
+pub use verified_file::VerifiedFile;
+pub(crate) use verified_file::check_fingerprint;
 
 /// A thread that must not wait may encode this many rows in memory.
 const QUICKLY_ENCODED: usize = 4 * crate::BLOCK_ROWS;

@@ -5,7 +5,8 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
 use super::Segment;
-use super::stored::{StoredSegment, VerifiedFile};
+use super::stored::StoredSegment;
+use super::verified_file::VerifiedFile;
 use crate::Result;
 
 /// The file of a segment that a later record may add.
