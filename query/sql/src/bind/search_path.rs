@@ -132,7 +132,11 @@ impl Queries<'_, '_> {
         let relation =
             relation.map(|rows| Relation { plan: self.namespace.guarded(self.columns, rows.plan, first_scan), ..rows });
         let relation = relation.inspect(|relation| self.columns.lineages.note_view(name, &relation.columns));
-        relation.map_err(|error| SqlError { message: format!("in view '{}': {error}", shown(name)), location: None, ..error })
+        relation.map_err(|error| SqlError {
+            message: format!("in view '{}': {}", shown(name), error.message),
+            location: None,
+            ..error
+        })
     }
 
     /// Binds the tokens of the view or function `name`, with its own settings and without the names of the statement.

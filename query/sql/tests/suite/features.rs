@@ -339,12 +339,9 @@ fn views() {
     let query = catalog::bind_with("SELECT v.n FROM v JOIN u ON v.a = u.a WHERE n > 1", &tables).unwrap();
     catalog::check(&query);
     let tables = catalog::Tables::all().view("broken", "SELECT nope FROM t");
-    assert!(
-        catalog::bind_with("SELECT * FROM broken", &tables)
-            .unwrap_err()
-            .message
-            .starts_with("in view 'broken': column 'nope' does not exist")
-    );
+    let message = catalog::bind_with("SELECT * FROM broken", &tables).unwrap_err().message;
+    assert!(message.starts_with("in view 'broken': column 'nope' does not exist"), "{message}");
+    assert!(!message.contains("line 1"), "the position within the view is not one of the statement: {message}");
 }
 
 #[test]
