@@ -119,6 +119,24 @@ def test_a_new_table_cannot_be_read_before_its_copy(source, mirror):
     mirror.check("a", "b")
 
 
+def test_a_table_that_awaited_its_copy_is_ordinary_after_the_drop(source, mirror):
+    source.sql("CREATE TABLE a (id int PRIMARY KEY)")
+    mirror.start()
+    with source.connect() as blocker, blocker.transaction():
+        blocker.execute("INSERT INTO a VALUES (1)")
+        source.sql("CREATE TABLE b (id int PRIMARY KEY)")
+        eventually(lambda: ("b",) in mirror.sql("SHOW TABLES"))
+        mirror.sql("STOP PIPELINE m")
+    mirror.sql("DROP PIPELINE m")
+    # Transactions survive a new column, except those of a table that is withheld.
+    with mirror.stoa.server.connect("stoa") as writer, writer.cursor() as cursor:
+        cursor.execute("BEGIN")
+        cursor.execute("INSERT INTO b VALUES (1)")
+        mirror.sql("ALTER TABLE b ADD COLUMN n INT")
+        cursor.execute("COMMIT")
+    assert mirror.sql("SELECT id, n FROM b") == [(1, None)]
+
+
 def test_tables_come_and_go(source, mirror):
     source.sql("CREATE TABLE a (id int PRIMARY KEY)", "INSERT INTO a VALUES (1)")
     mirror.start()

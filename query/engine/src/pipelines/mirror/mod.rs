@@ -19,6 +19,7 @@ use follower::{Batch, Follower, Until};
 use review::Review;
 use stoa_exec::CancelToken;
 use stoa_ingest::internal::mirror::{ChangeSource, Described, LogCursor, LogRange, Settings, SlotStatus, connect};
+pub(crate) use tables::give_back;
 
 use super::planner::Mode;
 use super::runner::{Runner, Step, warning};

@@ -156,7 +156,22 @@ pub(super) fn release(runner: &mut Runner, released: &[String], cancel: &CancelT
     let (writes, mut entry) = (ddl_session(&runner.writes, cancel)?, runner.pipeline.stored().clone());
     entry.columns.retain(|name| !released.contains(name));
     runner.pipeline.redefine(writes.store(), entry)?;
-    Pipeline::find(writes.store(), &runner.pipeline.name).map(|pipeline| runner.pipeline = pipeline)
+    runner.pipeline = Pipeline::find(writes.store(), &runner.pipeline.name)?;
+    give_back(&writes, released, cancel)
+}
+
+/// Stops withholding tables that have left their mirror, unless another one has claimed them since.
+pub(crate) fn give_back(writes: &Writes, names: &[String], cancel: &CancelToken) -> Result<()> {
+    let store = writes.store();
+    for name in names.iter().filter(|name| store.table(name).is_some_and(|def| is_withheld(&def))) {
+        let _name = SchemaTransaction::begin(store, &[name], cancel)?;
+        if let Some(def) = store.table(name)
+            && pipeline_of(store, &def, true)?.is_none()
+        {
+            set_withheld(store, name, false)?;
+        }
+    }
+    Ok(())
 }
 
 /// Creates the table unless it exists. A `late` one joins tables that already show a state of the source.
