@@ -15,10 +15,11 @@ import subprocess
 import sys
 import tempfile
 import threading
-import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+
+from waiting import poll
 
 TIMEOUT = 120
 ROWS_PER_WRITE = 8
@@ -32,15 +33,7 @@ class StatementError(Exception):
 
 
 def wait_until(what: str, condition: Callable[[], bool]) -> None:
-    deadline, last_error = time.monotonic() + TIMEOUT, ""
-    while time.monotonic() < deadline:
-        try:
-            if condition():
-                return
-        except StatementError as error:
-            last_error = f": {error}"
-        time.sleep(0.1)
-    raise TimeoutError(f"timed out waiting for {what}{last_error}")
+    poll(what, condition, StatementError, TIMEOUT)
 
 
 class Node:

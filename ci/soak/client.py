@@ -44,7 +44,7 @@ class Client:
         self.database: str | None = DATABASE
         self.connection: Any = None
         self.turn, self.connected = next(NUMBERS), 0.0
-        # A fault since then explains an error.
+        # An error is tolerated if there was a fault after this time.
         self.last_success = time.time()
 
     def __enter__(self) -> Self:

@@ -9,6 +9,8 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
+from waiting import poll
+
 # How long the cluster and the workloads may take to recover, and a statement to return, in seconds.
 DEADLINE = 180
 PRINTED_REPEATS = 3
@@ -38,15 +40,10 @@ def require_rows(what: str, found: list[tuple[object, ...]], expected: list[tupl
 
 
 def wait_until(what: str, condition: Callable[[], object]) -> None:
-    deadline, reason = time.monotonic() + DEADLINE, ""
-    while time.monotonic() < deadline:
-        try:
-            if condition():
-                return
-        except Interrupted as error:
-            reason = f": {error}"
-        time.sleep(0.5)
-    raise Violation(f"waited {DEADLINE} s for {what}{reason}")
+    try:
+        poll(what, condition, Interrupted, DEADLINE)
+    except TimeoutError as error:
+        raise Violation(str(error)) from error
 
 
 def without_numbers(message: str) -> str:
