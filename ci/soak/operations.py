@@ -16,7 +16,8 @@ TABLES = ("accounts", "ledger", "orders", "clicks", "leases")
 INSTANT = [("ALTER TABLE {} ADD COLUMN IF NOT EXISTS note INT DEFAULT 7 FIRST", "ALTER TABLE {} DROP COLUMN IF EXISTS note")]
 REBUILDING = [
     ("ALTER TABLE {} SORT KEY (amount)", "ALTER TABLE {} SORT KEY (id)"),
-    ("ALTER TABLE {} ALTER COLUMN amount TYPE DECIMAL(18, 0)", "ALTER TABLE {} ALTER COLUMN amount TYPE BIGINT"),
+    # ALTER COLUMN TYPE refuses this while the column is the sort key.
+    ("ALTER TABLE {} MODIFY amount DECIMAL(18, 0)", "ALTER TABLE {} MODIFY amount BIGINT"),
     ("ALTER TABLE {} SHARD KEY (id)", "ALTER TABLE {} SHARD KEY ()"),
 ]
 INDEXING = [("CREATE INDEX IF NOT EXISTS by_amount ON {} (amount)", "DROP INDEX IF EXISTS by_amount ON {}")]
