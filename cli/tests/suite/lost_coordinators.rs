@@ -1,6 +1,7 @@
 //! Coordinators that die or hang while clients write through them: autocommitted statements succeed, transactions succeed or fail as
 //! a whole, and every change is made once.
 
+use std::net::TcpListener;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
@@ -10,6 +11,7 @@ use arrow::datatypes::Int64Type;
 use stoa_client::{Cancelled, Client, Failure, FailureKind, Parameter};
 use stoa_testing::{let_time_pass, satisfies, wait_until};
 
+use crate::coordinators::leader;
 use crate::faults::Link;
 use crate::links::Proxy;
 use crate::load::StopOnDrop;
@@ -113,6 +115,20 @@ fn session_settings_survive_a_failover() {
     assert!(run(&read_only, "DELETE FROM t").unwrap_err().message.contains("READ ONLY"));
     assert!(run(&manual, "SELECT @a").unwrap_err().message.contains("user variables"));
     assert_eq!(ask(&manual, "SELECT a FROM t WHERE @@disabled_optimizers = 'runtime_filters'"), [1]);
+}
+
+#[test]
+fn a_forwarded_statement_has_an_unknown_outcome_if_the_leader_dies() {
+    let cluster = Cluster::with(3, 1);
+    let (leader, silent_leaf) = (leader(&cluster, &cluster.address(0)), TcpListener::bind("127.0.0.1:0").unwrap());
+    silent_leaf.set_nonblocking(true).unwrap();
+    let follower = cluster.client_at(vec![cluster.address((leader + 1) % 3)]);
+    let sql = format!("ADD LEAF '{}'", silent_leaf.local_addr().unwrap());
+    let (failure, mut connections) = (std::thread::spawn(move || run(&follower, &sql).unwrap_err()), vec![]);
+    wait_until("the leader to run the statement", || silent_leaf.accept().map(|connection| connections.push(connection)).is_ok());
+    cluster.signal(leader, "KILL");
+    let failure = failure.join().unwrap();
+    assert!(failure.message.contains("its outcome is unknown"), "{failure:?}");
 }
 
 #[test]

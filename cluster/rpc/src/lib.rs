@@ -55,6 +55,7 @@ pub mod internal {
     pub use crate::leaf::client::LOOKUP_TIME;
     pub use crate::leaf::stale::PurgedDatabase;
     pub use crate::mysql::client_error::ClientError;
+    pub use crate::peer::client::OUTCOME_UNKNOWN;
     pub use crate::peer::ddl::{DdlChange, DdlOutcome, DdlReply, DdlRequest, DdlStep, LeaseGrant};
     pub use crate::peer::hand_over::{Departure, HandOverStep};
     pub use crate::query::direct::{DirectQuery, FragmentCall};

@@ -9,6 +9,7 @@ use stoa_consensus::{Consensus, ConsensusError};
 use stoa_engine::{Error, Outcome, Result};
 use stoa_exec::CancelToken;
 use stoa_replication::internal::Periods;
+use stoa_rpc::internal::OUTCOME_UNKNOWN;
 use stoa_rpc::ipc::read_chunk;
 use stoa_rpc::peer::{Decided, ForLeader, PeerService};
 use stoa_rpc::session::Cancelled;
@@ -22,9 +23,6 @@ const CATCH_UP: Duration = Duration::from_millis(1500);
 pub(crate) const BEHIND: Duration = Duration::from_secs(5);
 
 const NO_MAJORITY: &str = "nothing was changed: a majority of the coordinators must be up and connected (see SHOW AGGREGATORS)";
-
-pub(crate) const OUTCOME_UNKNOWN: &str =
-    "the leader changed during the statement: its outcome is unknown, check it before retrying";
 
 /// How often a call to the leader looks whether it should give up.
 const POLL: Duration = Duration::from_millis(10);

@@ -18,7 +18,10 @@ use crate::connection::{Connection, Connections, LinkState, NodeKind, Remote, SH
 use crate::identity::{NodeDirectory, read_node_info, write_node_info};
 use crate::messages::{Hello, newer_call, read_done, read_listing, read_texts, write_hello};
 use crate::session::Cancelled;
-use crate::{Failure, Io, Result, Security, row_stream};
+use crate::{Failure, FailureKind, Io, Result, Security, row_stream};
+
+/// The message for a statement that was sent to a leader and got no reply.
+pub const OUTCOME_UNKNOWN: &str = "the leader changed during the statement: its outcome is unknown, check it before retrying";
 
 /// Connections to other coordinators.
 pub struct PeerPool(Connections<RemotePeer>);
@@ -144,9 +147,15 @@ impl PeerService for RemotePeer {
             let mut request = peer.decide_request();
             write_for_leader(&statement, request.get());
             let response = request.send().promise.await?;
-            Ok((read_decided(response.get()?.get_result()?)?, read_texts(response.get()?.get_warnings()?)?))
+            Ok((read_decided(response.get()?.get_result()?), read_texts(response.get()?.get_warnings()?)?))
         });
-        row_stream::drain(mpsc::channel::<()>(1).1, outcome, &mut |_| check(cancelled))
+        // The statement's own failure is in the reply. Without a reply, the leader may have run it.
+        let unanswered = |failure: Failure| match failure.kind {
+            FailureKind::Retryable => Failure::new(FailureKind::Retryable, OUTCOME_UNKNOWN),
+            _ => failure,
+        };
+        let reply = row_stream::drain(mpsc::channel::<()>(1).1, outcome, &mut |_| check(cancelled));
+        reply.map_err(unanswered).and_then(|(decided, warnings)| Ok((decided?, warnings)))
     }
 
     fn ddl(&self, request: &DdlRequest, cancelled: &Cancelled) -> Result<DdlReply> {

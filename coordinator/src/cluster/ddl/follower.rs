@@ -6,12 +6,12 @@ use std::time::{Duration, Instant};
 
 use stoa_engine::{Error, Result};
 use stoa_exec::CancelToken;
-use stoa_rpc::internal::{DdlOutcome, DdlReply, DdlRequest, DdlStep, LeaseGrant};
+use stoa_rpc::internal::{DdlOutcome, DdlReply, DdlRequest, DdlStep, LeaseGrant, OUTCOME_UNKNOWN};
 use stoa_rpc::session::Cancelled;
 use stoa_rpc::{Failure, FailureKind};
 
 use crate::ClusterAdmin;
-use crate::admin::leader::{Asked, BEHIND, Leader, OUTCOME_UNKNOWN, ask_leader};
+use crate::admin::leader::{Asked, BEHIND, Leader, ask_leader};
 use crate::supervision::thread;
 
 /// Most statements end sooner, and need no renewal.
