@@ -22,6 +22,10 @@ GROUPS = (1, 2, 1)
 TIMEOUTS = {"STOA_FAILOVER_SILENT": 3, "STOA_LEAF_SILENCE": 10, "STOA_SLOW_LEAF_LATENCY": 0.1, "STOA_RAFT_HEARTBEAT": 0.15}
 # With the defaults, these stores would grow for longer than a run lasts.
 RETENTION = {"STOA_HISTORY_SIZE": "4MiB", "STOA_CHECKPOINT_BYTES": str(2 << 20), "STOA_DROP_RETENTION": "60", "STOA_TTL_INTERVAL": "5"}
+# These nodes are never killed, so their memory shows a leak.
+SURVIVORS = ("coordinator0", "leaf0")
+# Partly used huge pages are most of a small node's resident memory, and vary by more than a leak would add.
+WITHOUT_HUGE_PAGES = {"MIMALLOC_ALLOW_THP": "0"}
 
 
 @dataclass(eq=False)
@@ -56,7 +60,7 @@ class Member:
 
 
 class Cluster:
-    """The first coordinator and the first leaf are never killed. All users have the secret as their password."""
+    """All users have the secret as their password."""
 
     def __init__(self, directory: Path, journal: Journal, sources: list[str], variables: dict[str, str], patience: float) -> None:
         self.journal, self.password = journal, secrets.token_hex(16)
@@ -78,7 +82,8 @@ class Cluster:
     def start_member(self, name: str, group: int = 0, *arguments: str) -> Member:
         """Starts a leaf for an availability group, or else a coordinator."""
         link = Link(f"{HOST}:{free_port()}", LINK_DELAY)
-        node = self.stoa.start_node("leaf") if group else self.stoa.start_node("coordinator", "--advertise", link.address, *arguments)
+        command = ["leaf"] if group else ["coordinator", "--advertise", link.address, *arguments]
+        node = self.stoa.start_node(*command, env=WITHOUT_HUGE_PAGES if name in SURVIVORS else {})
         link.open(node.address)
         self.started.append(Member(name, node, link, group))
         return self.started[-1]

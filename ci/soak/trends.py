@@ -9,7 +9,7 @@ from pathlib import Path
 
 from .archive import Archive
 from .client import Observer
-from .cluster import Cluster, Member
+from .cluster import SURVIVORS, Cluster, Member
 from .journal import Interrupted, Journal
 from .workload import Activity
 
@@ -97,14 +97,13 @@ class Trends:
 
     def judge(self, journal: Journal, start: float, end: float) -> None:
         third, is_long = (end - start) / 3, end - start >= 60 * JUDGED_MINUTES
-        restarted = {member.name for member in self.cluster.coordinators[1:] + self.cluster.leaves[1:]}
         lines, failures = [f"{'':22}{'':12}{'first':>9}{'middle':>9}{'last':>9}{'limit':>9}"], []
         for (subject, quantity), series in sorted(self.series.items(), key=lambda item: ("ms" in item[0][1], item[0][0])):
             thirds = [summarize(quantity, [value for at, value in series if (at - start) // third == part]) for part in range(3)]
             (factor, slack), (_, middle, last) = TOLERANCES[quantity], thirds
             limit = None if middle is None else middle * factor + slack
             # The memory of a restarted node depends on the time of its last restart.
-            if not is_long or (quantity == "RSS MiB" and subject.removesuffix(LEADING) in restarted):
+            if not is_long or (quantity == "RSS MiB" and subject.removesuffix(LEADING) not in SURVIVORS):
                 verdict = "not judged"
             elif limit is None or last is None:
                 verdict = "not judged" if subject.startswith("coordinator") else "NO SAMPLES"

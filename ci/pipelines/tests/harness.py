@@ -94,8 +94,8 @@ class Stoa:
         self.env = PATIENT | {"STOA_THREADS": "2", "STOA_FILES": str(self.files), "STOA_PIPELINE_SOURCES": ",".join(sources)} | (env or {})
         self.coordinators, self.leaves = [], []
 
-    def start_node(self, role, *arguments):
-        node = Node(role, self.directory / f"{role}{len(self.nodes)}", arguments, self.env)
+    def start_node(self, role, *arguments, env=None):
+        node = Node(role, self.directory / f"{role}{len(self.nodes)}", arguments, self.env | (env or {}))
         self.nodes.append(node)
         (self.leaves if role == "leaf" else self.coordinators).append(node)
         node.start()
