@@ -197,3 +197,22 @@ fn programs_continue_in_later_partitions() {
         assert!(pair.compare(&sql) && pair.notes(&sql, "fused on"), "{sql}");
     }
 }
+
+#[test]
+fn keys_that_are_also_arguments_match_the_general_path() {
+    let pair = Pair::new();
+    assert!(pair.compare(&format!("CREATE TABLE t ({})", COLUMNS.map(|(name, ty, _)| format!("{name} {ty}")).join(", "))));
+    let values = COLUMNS.map(|(_, _, value)| value).join(", ");
+    assert!(pair.compare(&format!("INSERT INTO t SELECT {values} FROM generate_series(0, 26000) g(i); OPTIMIZE TABLE t FLUSH")));
+    for key in ["floor(f / 8)", "small % 3", "holes / 100", "date_trunc('day', moment)"] {
+        for (filter, note) in [("true", "fused on encoded blocks"), ("small < price", "fused on batches")] {
+            let sql = format!(
+                "SELECT {key}, min({key}), max({key}) FILTER (WHERE flag), count({key}) FROM t WHERE {filter} GROUP BY 1"
+            );
+            assert!(pair.compare(&sql));
+            assert!(pair.notes(&sql.replace(" FILTER (WHERE flag)", ""), note), "{sql}");
+        }
+    }
+    // Some groups have only negative zeros.
+    assert!(pair.compare("SELECT ceil(f / 8), f < 0, count(*) FROM t GROUP BY ALL"));
+}

@@ -97,6 +97,8 @@ pub(super) struct Operand<'a> {
     values: Values<'a>,
     /// The decoded rows that are not NULL, or that pass a condition. `None` is all.
     valid: Option<Vec<u64>>,
+    /// The result of the evaluator, for other inputs with the same expression.
+    pub source: Option<ArrayRef>,
 }
 
 /// The position of a block.
@@ -130,7 +132,7 @@ impl<'a> Operand<'a> {
             _ => return None,
         };
         let shape = Shape { nullable: column.encoded().null_count() > 0, ..shape };
-        Some(Operand { shape, values: Values::Packed(column, codes, table), valid: None })
+        Some(Operand { shape, values: Values::Packed(column, codes, table), valid: None, source: None })
     }
 
     /// The operand for some rows of its segment, after their pages are verified.
@@ -143,7 +145,7 @@ impl<'a> Operand<'a> {
 
     /// The rows that pass a condition.
     pub fn condition(passing: Vec<u64>) -> Operand<'a> {
-        Operand { shape: Shape { nullable: true, ..Shape::of((0, 0)) }, values: Values::None, valid: Some(passing) }
+        Operand { shape: Shape { nullable: true, ..Shape::of((0, 0)) }, values: Values::None, valid: Some(passing), source: None }
     }
 
     /// Evaluates an input. An error declines: it may stem from a filtered row, and otherwise the general path reports it.
@@ -151,7 +153,11 @@ impl<'a> Operand<'a> {
         if input.role == Role::Condition {
             return Some(Operand::condition(words_of(input.expression.filter(batch).ok()?.values())));
         }
-        let array = input.expression.evaluate(batch).ok()?;
+        Operand::of_array(input, input.expression.evaluate(batch).ok()?)
+    }
+
+    /// The values of a key or a number.
+    pub fn of_array(input: &Input, array: ArrayRef) -> Option<Operand<'a>> {
         let (shape, values, nulls) = match (input.role, array.as_dictionary_opt::<UInt32Type>()) {
             (Role::Key, Some(coded)) => {
                 let codes = coded.keys().values().inner().clone();
@@ -171,7 +177,7 @@ impl<'a> Operand<'a> {
             }
         };
         let valid = nulls.filter(|nulls| nulls.null_count() > 0).map(|nulls| words_of(nulls.inner()));
-        Some(Operand { shape: Shape { nullable: valid.is_some(), ..shape }, values, valid })
+        Some(Operand { shape: Shape { nullable: valid.is_some(), ..shape }, values, valid, source: Some(array) })
     }
 
     /// Loads the values of a block, truncated to the lanes of the register. A mask register gets the validity.

@@ -35,6 +35,8 @@ pub(super) struct Input {
     pub expression: Expression,
     /// A condition in the terms of its only column.
     pub predicate: Option<Predicate>,
+    /// The key that has the same values.
+    pub key: Option<usize>,
     expr: Expr,
 }
 
@@ -111,7 +113,8 @@ impl FusedPlan {
         }
         let mut builder = Builder { plan: FusedPlan { keys: calls.keys.len(), ..FusedPlan::default() }, compile };
         for expr in calls.keys.iter().map(|key| &calls.computed[*key].expr) {
-            builder.plan.inputs.push(Input { role: Role::Key, expression: compile(expr)?, expr: expr.clone(), predicate: None });
+            let expression = compile(expr)?;
+            builder.plan.inputs.push(Input { role: Role::Key, expression, expr: expr.clone(), predicate: None, key: None });
         }
         for slot in &calls.slots {
             let filter = slot.filter.map_or(Some(None), |at| builder.condition(&calls.conditions[at], TOP).map(Some))?;
@@ -176,7 +179,8 @@ impl Builder<'_> {
             (Some(value), Role::Float) => Term::Float(value.as_primitive_opt::<Float64Type>()?.value(0).to_bits().cast_signed()),
             _ if place.is_guarded && (expression.is_fallible() || expression.is_expensive()) => return None,
             _ => {
-                self.plan.inputs.push(Input { role, expression, expr: expr.clone(), predicate: None });
+                let key = self.plan.inputs[..self.plan.keys].iter().position(|key| role != Role::Condition && key.expr == *expr);
+                self.plan.inputs.push(Input { role, expression, expr: expr.clone(), predicate: None, key });
                 Term::Input(self.plan.inputs.len() - 1)
             }
         };

@@ -177,9 +177,10 @@ impl Worker {
 
 /// All operands. Gives up as soon as the keys have too many combinations.
 fn operands<'a>(plan: &FusedPlan, mut operand: impl FnMut(usize) -> Option<Operand<'a>>) -> Option<Vec<Operand<'a>>> {
-    let (mut all, mut groups) = (Vec::with_capacity(plan.inputs.len()), 1usize);
-    for at in 0..plan.inputs.len() {
-        all.push(operand(at)?);
+    let (mut all, mut groups) = (Vec::<Operand<'a>>::with_capacity(plan.inputs.len()), 1usize);
+    for (at, input) in plan.inputs.iter().enumerate() {
+        let evaluated = input.key.and_then(|key| all[key].source.clone());
+        all.push(evaluated.map_or_else(|| operand(at), |array| Operand::of_array(input, array))?);
         if at < plan.keys {
             groups = groups.checked_mul(all[at].shape.cardinality()).filter(|groups| *groups <= MOST_GROUPS)?;
         }
