@@ -275,6 +275,18 @@ fn a_second_header_with_another_order_is_never_skipped() {
 }
 
 #[test]
+fn a_second_header_is_recognized_by_few_or_numeric_names() {
+    let place = Place::new();
+    place.file("wide.csv", "id,qty,a,b,c,d\n1,2,0,0,0,0\nqty,id,a,b,c,d\n2,3,0,0,0,0\n");
+    place.file("years.csv", "id,2023,2024\n1,5,6\nid,2024,2023\n2,6,5\n");
+    place.csv(r#"CREATE TABLE wide (id INT, qty INT); CREATE TABLE years (id INT, "2023" INT, "2024" INT)"#);
+    for table in ["wide", "years"] {
+        let copy = format!("COPY {table} FROM '{table}.csv' (header true, skip_bad_rows 5)");
+        fails(&place.run(&copy), "line 3 is another header");
+    }
+}
+
+#[test]
 fn copy_refuses_a_json_array_that_was_cut_between_objects() {
     let place = Place::new();
     place.csv("CREATE TABLE t (id INT, l JSON)");

@@ -16,9 +16,11 @@ impl Resemblance {
     #[must_use]
     pub fn of(names: &[String], fields: &[String], width: usize) -> Resemblance {
         let names: Vec<String> = names.iter().map(|name| simplified(name)).collect();
+        // A name such as `2024` could be a value, unless the line has other names too.
+        let has_word = fields.iter().any(|name| name.contains(char::is_alphabetic) && names.contains(name));
         let (mut named, mut is_moved) = (0, false);
         for (at, name) in fields.iter().enumerate() {
-            if name.contains(char::is_alphabetic) && names.contains(name) {
+            if has_word && !name.is_empty() && names.contains(name) {
                 named += 1;
                 is_moved |= names.get(at) != Some(name);
             }
@@ -45,7 +47,8 @@ pub fn is_other_header<'a>(names: &[String], places: impl Iterator<Item = (&'a s
             *expected = simplified(name);
         }
     }
-    Resemblance::of(names, &expected, width).is_reordered
+    // Cells that are not loaded have no known name.
+    Resemblance::of(names, &expected, expected.iter().filter(|name| !name.is_empty()).count()).is_reordered
 }
 
 /// The lowercase letters and digits of a name.
