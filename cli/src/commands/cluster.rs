@@ -314,6 +314,13 @@ fn running(dir: &Path, node: &Node) -> bool {
     line.split(|b| *b == 0).any(is_data)
 }
 
+/// Whether a process has lost its command line in exiting, but may still hold its data directory and its port.
+fn is_exiting(pid: u32) -> bool {
+    let read = |file| fs::read_to_string(format!("/proc/{pid}/{file}"));
+    let has_ended = |status: &str| status.contains("\nState:\tZ") && status.contains("\nThreads:\t1\n");
+    read("cmdline").is_ok_and(|line| line.is_empty()) && read("status").is_ok_and(|status| !has_ended(&status))
+}
+
 fn stop(dir: &Path) -> Result<()> {
     let record = Record::load(dir)?;
     let nodes: Vec<&Node> = record.nodes.iter().filter(|node| running(dir, node)).collect();
@@ -328,7 +335,7 @@ fn stop(dir: &Path) -> Result<()> {
             return Err(Error::Invalid(format!("cannot signal {} (process {pid}) to stop", node.name)));
         }
         let began = Instant::now();
-        while running(dir, node) {
+        while running(dir, node) || is_exiting(pid) {
             if began.elapsed() > START_LIMIT {
                 return Err(Error::Invalid(format!("{} (process {pid}) did not stop", node.name)));
             }
