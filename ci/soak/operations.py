@@ -22,7 +22,9 @@ REBUILDING = [
 ]
 INDEXING = [("CREATE INDEX IF NOT EXISTS by_amount ON {} (amount)", "DROP INDEX IF EXISTS by_amount ON {}")]
 # The manual requires online leaves for these operations.
-REFUSALS = re.compile("requires an online leaf in availability group|cannot split .*(not online|not a synchronized|no master|is receiving)")
+REFUSALS = re.compile(
+    "requires an online leaf in availability group|cannot split .*(not online|not a synchronized|no master|is receiving)|move them first"
+)
 SPLIT = "split partitions"
 MOVING = ("rebalance", "replace a leaf", SPLIT)
 
