@@ -23,7 +23,7 @@ pub(super) struct SegmentFilters {
 }
 
 enum Access<'a> {
-    Packed(Operand<'a>),
+    Packed(Box<Operand<'a>>),
     Filter(&'a Column, &'a PreparedFilter),
     Decoded(&'a Input),
 }
@@ -56,7 +56,7 @@ impl<'a> MorselReader<'a> {
             let read = input.expression.columns();
             inputs.push(match (filter, Operand::packed(input, &columns)) {
                 (Some(filter), _) => Access::Filter(columns[read[0]], filter),
-                (None, Some(packed)) => Access::Packed(packed),
+                (None, Some(packed)) => Access::Packed(Box::new(packed)),
                 (None, None) if read.iter().all(|at| is_cheap(columns[*at])) => {
                     waste = waste.min(if input.expression.is_expensive() { 1 } else { DECODED_WASTE });
                     Access::Decoded(input)
