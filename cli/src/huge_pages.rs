@@ -1,4 +1,4 @@
-//! Transparent huge pages speed up large queries, but partly used ones add tens of megabytes of resident memory.
+//! Transparent huge pages speed up large queries, but partly used ones can add hundreds of megabytes of resident memory.
 
 /// Below this memory limit, that overhead is a large part of the limit.
 const MIN_MEMORY_LIMIT: usize = 256 << 20;
