@@ -59,6 +59,11 @@ class Member:
         shutil.rmtree(self.data)
 
 
+def victims(members: list[Member]) -> list[Member]:
+    """The members that may be killed or replaced."""
+    return [member for member in members if member.name not in SURVIVORS]
+
+
 class Cluster:
     """All users have the secret as their password."""
 

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from .client import Observer
-from .cluster import Cluster, Member
+from .cluster import Cluster, Member, victims
 from .journal import wait_until
 
 
@@ -25,7 +25,7 @@ class Faults:
     def __init__(self, cluster: Cluster, chance: random.Random) -> None:
         self.cluster, self.chance = cluster, chance
         self.kinds: dict[str, Callable[[], None]] = {
-            "kill a leaf": lambda: self.kill(chance.choice(cluster.leaves[1:])),
+            "kill a leaf": lambda: self.kill(chance.choice(victims(cluster.leaves))),
             "kill a follower": self.kill_follower,
             "kill the leader": self.kill_leader,
             "freeze a leaf": lambda: self.freeze(chance.choice(cluster.leaves)),
@@ -67,13 +67,13 @@ class Faults:
         return leaders[-1]
 
     def kill_follower(self) -> None:
-        leader, candidates = self.await_leader(self.cluster.coordinators), self.chance.sample(self.cluster.coordinators[1:], 2)
+        leader, candidates = self.await_leader(self.cluster.coordinators), self.chance.sample(victims(self.cluster.coordinators), 2)
         self.kill(next(member for member in candidates if member is not leader))
 
     def kill_leader(self) -> None:
-        survivor, *others = self.cluster.coordinators
-        while (leader := self.await_leader(self.cluster.coordinators)) is survivor:
-            self.cluster.journal.say(f"  {survivor.name} is frozen until another coordinator leads")
-            with frozen(survivor):
-                self.await_leader(others)
+        candidates = victims(self.cluster.coordinators)
+        while (leader := self.await_leader(self.cluster.coordinators)) not in candidates:
+            self.cluster.journal.say(f"  {leader.name} is frozen until another coordinator leads")
+            with frozen(leader):
+                self.await_leader(candidates)
         self.kill(leader)

@@ -4,9 +4,9 @@ import random
 import re
 from collections.abc import Callable
 
-from .client import GENERIC, Client
-from .cluster import DATABASE, Cluster, Member
-from .journal import wait_until
+from .client import GENERIC, Client, Observer
+from .cluster import DATABASE, Cluster, Member, victims
+from .journal import Interrupted, wait_until
 from .mirror import Mirror
 
 # Before the first split.
@@ -22,15 +22,22 @@ REBUILDING = [
 ]
 INDEXING = [("CREATE INDEX IF NOT EXISTS by_amount ON {} (amount)", "DROP INDEX IF EXISTS by_amount ON {}")]
 # The manual requires online leaves for these operations.
-REFUSALS = re.compile(
-    "requires an online leaf in availability group|cannot split .*(not online|not a synchronized|no master|is receiving)|move them first"
-)
+REFUSALS = re.compile("requires an online leaf in availability group|cannot split .*(not online|not a synchronized|no master|is receiving)")
+# REMOVE LEAF moves partitions only from an online leaf.
+UNDRAINED = re.compile(r"leaf (\S+) has .*: move them first")
 SPLIT = "split partitions"
 MOVING = ("rebalance", "replace a leaf", SPLIT)
 
 
+def leaf_state(client: Client, address: str) -> str | None:
+    return next((row["State"] for row in client.records("SHOW LEAVES") if f"{row['Host']}:{row['Port']}" == address), None)
+
+
 class Administrator(Client):
     def is_transient(self, code: int, message: str) -> bool:
+        if undrained := UNDRAINED.search(message):
+            with Observer(self.cluster) as observer:
+                return leaf_state(observer, undrained[1]) != "online"
         return super().is_transient(code, message) or (code == GENERIC and bool(REFUSALS.search(message)))
 
 
@@ -64,14 +71,17 @@ class Operations:
         self.run(f"REBALANCE PARTITIONS ON {DATABASE}")
 
     def replace_leaf(self) -> None:
-        def has(client: Client, leaf: Member) -> bool:
-            return any(f"{row['Host']}:{row['Port']}" == leaf.link.address for row in client.records("SHOW LEAVES"))
+        def is_removed(client: Client) -> bool:
+            state = leaf_state(client, old.link.address)
+            if state not in (None, "online"):
+                raise Interrupted(f"{old.name} is {state}", may_have_committed=False)
+            return state is None
 
-        old = self.chance.choice(self.cluster.leaves[1:])
+        old = self.chance.choice(victims(self.cluster.leaves))
         new = self.cluster.start_member(old.name, old.group)
-        self.run(f"ADD LEAF '{new.link.address}' INTO GROUP {new.group}", lambda client: has(client, new))
+        self.run(f"ADD LEAF '{new.link.address}' INTO GROUP {new.group}", lambda client: leaf_state(client, new.link.address) is not None)
         self.rebalance()
-        self.run(f"REMOVE LEAF '{old.link.address}'", lambda client: not has(client, old))
+        self.run(f"REMOVE LEAF '{old.link.address}'", is_removed)
         self.replaced = old, new
 
     def retire_replaced_leaf(self) -> None:
