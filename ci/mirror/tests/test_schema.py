@@ -1,7 +1,7 @@
 """DDL in the source, which its log does not show."""
 
 import threading
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 
 import pymysql
 import pytest
@@ -104,7 +104,9 @@ def test_a_join_never_sees_a_table_that_is_about_to_be_replaced(source, mirror):
     assert [pair for pair in seen if pair[0] != pair[1]] == []
 
 
-def test_a_new_table_cannot_be_read_before_its_copy(source, mirror):
+@contextmanager
+def uncopied_table(source, mirror):
+    """Mirrors a new table `b`, whose copy cannot start while the body runs."""
     source.sql("CREATE TABLE a (id int PRIMARY KEY)")
     mirror.start()
     # A copy waits for the transactions that are open in the source.
@@ -112,6 +114,11 @@ def test_a_new_table_cannot_be_read_before_its_copy(source, mirror):
         blocker.execute("INSERT INTO a VALUES (1)")
         source.sql("CREATE TABLE b (id int PRIMARY KEY); INSERT INTO b VALUES (2)")
         eventually(lambda: ("b",) in mirror.sql("SHOW TABLES"))
+        yield
+
+
+def test_a_new_table_cannot_be_read_before_its_copy(source, mirror):
+    with uncopied_table(source, mirror):
         assert "until pipeline m has copied it" in mirror.stoa.error("SELECT count(*) FROM a, b")
         mirror.stoa.coordinators[0].restart()
         eventually(lambda: "until pipeline m has copied it" in mirror.stoa.error("SELECT * FROM b"))
@@ -120,12 +127,7 @@ def test_a_new_table_cannot_be_read_before_its_copy(source, mirror):
 
 
 def test_a_table_that_awaited_its_copy_is_ordinary_after_the_drop(source, mirror):
-    source.sql("CREATE TABLE a (id int PRIMARY KEY)")
-    mirror.start()
-    with source.connect() as blocker, blocker.transaction():
-        blocker.execute("INSERT INTO a VALUES (1)")
-        source.sql("CREATE TABLE b (id int PRIMARY KEY)")
-        eventually(lambda: ("b",) in mirror.sql("SHOW TABLES"))
+    with uncopied_table(source, mirror):
         mirror.sql("STOP PIPELINE m")
     mirror.sql("DROP PIPELINE m")
     # Transactions survive a new column, except those of a table that is withheld.

@@ -6,15 +6,16 @@ import signal
 import socket
 import subprocess
 import sys
-import time
 from contextlib import suppress
 from pathlib import Path
 
 import pymysql
 
+sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "mysql"))
 
 from servers import ENVIRONMENT, HOST, PATIENT, Server
+from waiting import poll
 
 STOA = os.path.abspath(os.environ.get("STOA", Path(__file__).resolve().parents[3] / "target/debug/stoa"))
 # Below the ephemeral range, so that no outgoing connection takes the port of a process that is being restarted.
@@ -34,12 +35,19 @@ def environment(home):
     return kept | {"HOME": str(home), "AWS_EC2_METADATA_DISABLED": "true", "DO_NOT_TRACK": "1"}
 
 
+class Unexpected(Exception):
+    """A probe returned another value."""
+
+
 def eventually(probe, expected=True, timeout=60):
     """Waits until `probe()` returns `expected`."""
-    deadline = time.monotonic() + timeout
-    while (found := probe()) != expected:
-        assert time.monotonic() < deadline, f"expected {expected!r}, found {found!r}"
-        time.sleep(0.05)
+
+    def is_expected():
+        if (found := probe()) != expected:
+            raise Unexpected(f"found {found!r}")
+        return True
+
+    poll(repr(expected), is_expected, Unexpected, timeout)
 
 
 class Process:

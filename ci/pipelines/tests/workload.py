@@ -111,7 +111,7 @@ class Workload:
 
         try:
             eventually(behind, [], timeout=90)
-        except AssertionError as error:
+        except TimeoutError as error:
             raise AssertionError(self.query("SELECT * FROM information_schema.pipelines")) from error
         self.check()
 
