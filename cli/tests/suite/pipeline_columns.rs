@@ -287,6 +287,20 @@ fn a_second_header_is_recognized_by_few_or_numeric_names() {
 }
 
 #[test]
+fn copy_and_pipelines_compare_a_second_header_with_the_first() {
+    let place = Place::new();
+    place.file("in/a.csv", "id,C,C++,note\n1,5,6,x\nid,C++,C,note\n2,6,5,y\n");
+    let rows = place
+        .csv(&format!("{}; {START}; SELECT count(*) AS n FROM t", create(r#"id INT, "C" INT, "C++" INT"#, "SKIP ALL ERRORS")));
+    assert_eq!(rows, "n\n0\n");
+    assert!(place.csv(ERRORS).contains("line 3 is another header"));
+    fails(&place.run("COPY t FROM 'in/a.csv' (header true, skip_bad_rows 5)"), "line 3 is another header");
+    place.file("same.csv", "Order ID,Unit Price\n1,50\nOrder ID,Unit Price\n2,50\n");
+    let copy = "CREATE TABLE u (unit_price INT, order_id INT); COPY u FROM 'same.csv' (header true, skip_bad_rows 5)";
+    assert_eq!(place.csv(&format!("{copy}; SELECT count(*) AS n FROM u")), "n\n2\n");
+}
+
+#[test]
 fn copy_refuses_a_json_array_that_was_cut_between_objects() {
     let place = Place::new();
     place.csv("CREATE TABLE t (id INT, l JSON)");

@@ -236,7 +236,8 @@ impl File {
         let (dialect, columns) =
             (self.dialect.clone(), self.columns.as_ref().map_or_else(by_name, |known| known.positions(&table)));
         let File { bare_header, typed_cells, .. } = *self;
-        Layout { dialect, width: self.names.len(), table, columns, tolerant, bare_header, typed_cells, keys: None }
+        let header = dialect.header.then(|| self.names.clone());
+        Layout { dialect, width: self.names.len(), header, table, columns, tolerant, bare_header, typed_cells, keys: None }
     }
 
     /// Hands all rows to the sink.

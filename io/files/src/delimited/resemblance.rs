@@ -1,5 +1,7 @@
 //! Recognizes a header by its names, for COPY and pipelines alike.
 
+use crate::table::name_position;
+
 /// How much a line looks like a header. Case, spaces and punctuation in names do not count.
 #[non_exhaustive]
 pub struct Resemblance {
@@ -16,11 +18,10 @@ impl Resemblance {
     #[must_use]
     pub fn of(names: &[String], fields: &[String], width: usize) -> Resemblance {
         let names: Vec<String> = names.iter().map(|name| simplified(name)).collect();
-        // A name such as `2024` could be a value, unless the line has other names too.
-        let has_word = fields.iter().any(|name| name.contains(char::is_alphabetic) && names.contains(name));
         let (mut named, mut is_moved) = (0, false);
         for (at, name) in fields.iter().enumerate() {
-            if has_word && !name.is_empty() && names.contains(name) {
+            // A name such as `2024` could be a value.
+            if name.contains(char::is_alphabetic) && names.contains(name) {
                 named += 1;
                 is_moved |= names.get(at) != Some(name);
             }
@@ -39,20 +40,62 @@ impl Resemblance {
     }
 }
 
-/// Whether a line names the columns in other cells than `places` gives them, as after two exports were concatenated.
-pub fn is_other_header<'a>(names: &[String], places: impl Iterator<Item = (&'a str, Option<usize>)>, width: usize) -> bool {
-    let mut expected = vec![String::new(); width];
-    for (name, cell) in places {
-        if let Some(expected) = cell.and_then(|cell| expected.get_mut(cell)) {
-            *expected = simplified(name);
-        }
+/// Whether a line is a header that moves one of the loaded `cells` of the first `header`, as after two exports were concatenated.
+#[must_use]
+pub fn is_other_header(names: &[String], header: &[String], cells: &[Option<usize>]) -> bool {
+    let loaded = || cells.iter().flatten().filter_map(|at| Some((*at, header.get(*at)?)));
+    // Exact names tell `C` from `C++`, and may be numbers. They must be most of the header, or all that is loaded.
+    let has = |names: &[String], name: &str| !name.is_empty() && name_position(names.iter(), name).is_some();
+    let named = header.iter().filter(|name| has(names, name)).count();
+    let is_exact = named >= 2 && (2 * named > header.len() || loaded().all(|(_, name)| has(names, name)));
+    if is_exact && loaded().any(|(at, name)| has(names, name) && !has(names.get(at..=at).unwrap_or_default(), name)) {
+        return true;
     }
-    // Cells that are not loaded have no known name.
-    Resemblance::of(names, &expected, expected.iter().filter(|name| !name.is_empty()).count()).is_reordered
+    let [names, fields] = [names, header].map(|names| Vec::from_iter(names.iter().map(|name| simplified(name))));
+    let is_moved = |at: usize| !fields[at].is_empty() && names.contains(&fields[at]) && names.get(at) != Some(&fields[at]);
+    Resemblance::of(&names, &fields, fields.len()).is_reordered && loaded().any(|(at, _)| is_moved(at))
 }
 
 /// The lowercase letters and digits of a name.
 #[must_use]
 pub fn simplified(name: &str) -> String {
     name.chars().filter(|letter| letter.is_alphanumeric()).flat_map(char::to_lowercase).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn is_other(header: &str, loaded: &[usize], line: &str) -> bool {
+        let split = |line: &str| Vec::from_iter(line.split(',').map(str::to_owned));
+        is_other_header(&split(line), &split(header), &Vec::from_iter(loaded.iter().copied().map(Some)))
+    }
+
+    #[test]
+    fn a_header_that_moves_a_loaded_column_is_another_one() {
+        for (header, loaded, line) in [
+            ("id,price $,price €", &[0, 1, 2][..], "id,price €,price $"),
+            ("id,C,C++", &[0, 1, 2], "id,C++,C"),
+            ("region,2023-01,2023-02", &[1, 2], "region,2023-02,2023-01"),
+            ("id,2023,2024", &[0, 1, 2], "id,2024,2025"),
+            ("id,qty", &[1], "qty,id"),
+            ("id,qty,a,b,c,d", &[0, 1], "qty,id,w,x,y,z"),
+            ("order_id,unit_price", &[0, 1], "Unit Price,Order ID"),
+        ] {
+            assert!(is_other(header, loaded, line), "{line}");
+        }
+    }
+
+    #[test]
+    fn records_and_harmless_headers_are_not() {
+        for (header, loaded, line) in [
+            ("stars,1,2,3", &[0, 1, 2, 3][..], "stars,2,n/a?,9"),
+            ("name,type,n,a,b,c,d,e", &[0, 1, 2], "Name:,text,oops,type,,,,"),
+            ("Order ID,Unit Price", &[0, 1], "Order ID,Unit Price"),
+            ("id,qty,a,b", &[0, 1], "id,qty,b,a"),
+            ("id,C,C++", &[0, 1, 2], "ID, c, c++"),
+        ] {
+            assert!(!is_other(header, loaded, line), "{line}");
+        }
+    }
 }

@@ -31,6 +31,8 @@ pub(crate) struct Layout {
     pub dialect: Dialect,
     /// Fields of a record without the one behind a trailing delimiter.
     pub width: usize,
+    /// The cells of the header of a delimited text, if it has one.
+    pub header: Option<Vec<String>>,
     pub table: Table,
     /// Where each column of the table is in the file.
     pub columns: Vec<Option<usize>>,
@@ -225,14 +227,12 @@ impl Layout {
 
     /// Whether a bad row is a second header that has the columns in another order than the first.
     pub(super) fn is_other_header(&self, text: &str) -> bool {
-        let mut record = Records::default();
-        let is_delimited = self.dialect.header && self.keys.is_none();
-        if !is_delimited || !matches!(Splitter::new(text.as_bytes(), true, &self.dialect.syntax).read(&mut record), Ok(true)) {
+        let (Some(header), mut record) = (&self.header, Records::default()) else { return false };
+        if !matches!(Splitter::new(text.as_bytes(), true, &self.dialect.syntax).read(&mut record), Ok(true)) {
             return false;
         }
         let names = Vec::from_iter((0..record.fields()).map(|at| String::from_utf8_lossy(record.field(at).0).into_owned()));
-        let columns = self.table.columns.iter().map(|column| column.name.as_str());
-        is_other_header(&names, columns.zip(self.columns.iter().copied()), self.width)
+        is_other_header(&names, header, &self.columns)
     }
 
     /// Converts the records.

@@ -153,6 +153,7 @@ impl File {
         Layout {
             dialect: Dialect::default(),
             width: self.keys.names.len(),
+            header: None,
             table,
             columns,
             tolerant,

@@ -100,8 +100,8 @@ impl Csv {
         if has_titles {
             fields.notices.add("lines above a header are skipped");
         }
-        (self.clauses.skip, self.has_titles, self.width.fields, self.cells) =
-            (Some(line), has_titles, mapping.width, mapping.cells);
+        (self.clauses.skip, self.has_titles) = (Some(line), has_titles);
+        (self.width.fields, self.cells, self.unmapped) = (mapping.width, mapping.cells, mapping.unmapped);
         if self.clauses.delimiter.is_none() {
             let (sample, is_whole) = sample(head, offset);
             let trim = spacing(sample, is_whole, &self.dialect.full, mapping.width) == Spacing::Layout;

@@ -136,7 +136,12 @@ impl Csv {
     /// See [`is_other_header`].
     pub(super) fn is_other_header(&self, fields: &Fields, text: &[u8]) -> bool {
         let Some(line) = self.leading_lines(Head { text, is_final: true }).next() else { return false };
-        is_other_header(&line.names(), fields.targets.iter().map(Target::name).zip(self.cells.iter().copied()), self.width.fields)
+        let mut unmapped = self.unmapped.iter().map(String::as_str);
+        let name = |at| match self.cells.iter().position(|cell| *cell == Some(at)) {
+            Some(field) => fields.targets[field].name().to_owned(),
+            None => unmapped.next().unwrap_or_default().to_owned(),
+        };
+        is_other_header(&line.names(), &Vec::from_iter((0..self.width.fields).map(name)), &self.cells)
     }
 
     /// Whether IGNORE n LINES skips a header that has the fields in their order.
