@@ -16,6 +16,7 @@ use crate::faults::Link;
 use crate::links::Proxy;
 use crate::load::StopOnDrop;
 use crate::nodes::{Cluster, kill_rounds, text};
+use crate::operations::log;
 
 fn run(client: &Client, sql: &str) -> Result<(), Failure> {
     client.execute(sql, &Cancelled::default(), &mut |_| Ok(()))
@@ -129,6 +130,8 @@ fn a_forwarded_statement_has_an_unknown_outcome_if_the_leader_dies() {
     cluster.signal(leader, "KILL");
     let failure = failure.join().unwrap();
     assert!(failure.message.contains("its outcome is unknown"), "{failure:?}");
+    let follower = format!("coordinator{}", (leader + 1) % 3 + 1);
+    wait_until("the audit record", || log(&cluster, &follower).contains(r#"outcome="unknown" sql="ADD LEAF"#));
 }
 
 #[test]

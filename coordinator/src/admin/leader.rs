@@ -128,7 +128,8 @@ impl ClusterAdmin {
         ask_leader(self, cancel, |leader| {
             let ran = leader.call(|| cancel.check().is_err(), |peer, end| peer.decide_with_warnings(statement, end));
             cancel.check()?;
-            match ran.ok_or_else(|| Error::retryable(OUTCOME_UNKNOWN))?? {
+            let answered = ran.filter(|ran| !matches!(ran, Err(failure) if failure.message == OUTCOME_UNKNOWN));
+            match answered.ok_or_else(|| Error::Unknown(OUTCOME_UNKNOWN.to_owned()))?? {
                 (Decided::Done { text, changed, rows, version }, warnings) => {
                     raised.extend(warnings);
                     self.wait_for(version, BEHIND);
