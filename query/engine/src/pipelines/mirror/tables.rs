@@ -157,21 +157,27 @@ pub(super) fn release(runner: &mut Runner, released: &[String], cancel: &CancelT
     entry.columns.retain(|name| !released.contains(name));
     runner.pipeline.redefine(writes.store(), entry)?;
     runner.pipeline = Pipeline::find(writes.store(), &runner.pipeline.name)?;
-    give_back(&writes, released, cancel)
+    give_back(&writes, released, cancel);
+    Ok(())
 }
 
 /// Stops withholding tables that have left their mirror, unless another one has claimed them since.
-pub(crate) fn give_back(writes: &Writes, names: &[String], cancel: &CancelToken) -> Result<()> {
+///
+/// They have left for good, so a failure is not the caller's. Queries ignore the flag on a table without a mirror.
+pub(crate) fn give_back(writes: &Writes, names: &[String], cancel: &CancelToken) {
     let store = writes.store();
-    for name in names.iter().filter(|name| store.table(name).is_some_and(|def| is_withheld(&def))) {
+    let clear = |name: &str| -> Result<()> {
         let _name = SchemaTransaction::begin(store, &[name], cancel)?;
-        if let Some(def) = store.table(name)
-            && pipeline_of(store, &def, true)?.is_none()
-        {
-            set_withheld(store, name, false)?;
+        match store.table(name) {
+            Some(def) if pipeline_of(store, &def, true)?.is_none() => set_withheld(store, name, false).map(drop),
+            _ => Ok(()),
+        }
+    };
+    for name in names.iter().filter(|name| store.table(name).is_some_and(|def| is_withheld(&def))) {
+        if let Err(error) = clear(name) {
+            tracing::warn!(table = %name, %error, "could not reset a table that has left its mirror");
         }
     }
-    Ok(())
 }
 
 /// Creates the table unless it exists. A `late` one joins tables that already show a state of the source.

@@ -218,7 +218,7 @@ pub(super) fn drop_pipeline(writes: &Writes, name: &str, if_exists: bool, cancel
     }
     store.drop_table(&key, false)?;
     if let Some(entry) = table.pipeline().filter(|entry| entry.is_mirror()) {
-        mirror::give_back(writes, entry.targets(), cancel)?;
+        mirror::give_back(writes, entry.targets(), cancel);
     }
     let Some(warning) = warning else { return Ok(format!("pipeline {name} dropped")) };
     writes.cx().diagnostics.warn(warning.clone());
