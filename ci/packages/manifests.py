@@ -8,8 +8,8 @@ import re
 import shutil
 import socket
 import subprocess
+import sys
 import tempfile
-import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -17,6 +17,10 @@ from typing import Any
 import kubernetes_validate
 import yaml
 from containers import image_environment
+
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+
+from waiting import poll
 
 PACKAGES = Path(__file__).resolve().parent
 KUBERNETES_VERSION = "1.32"
@@ -55,11 +59,7 @@ def validate(manifests: list[Manifest]) -> None:
 
 
 def wait_for(description: str, condition: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + 120
-    while not condition():
-        if time.monotonic() > deadline:
-            raise SystemExit(f"timed out waiting for {description}")
-        time.sleep(0.2)
+    poll(description, condition, ConnectionError, 120)
 
 
 class Pods:
