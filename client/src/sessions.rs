@@ -13,7 +13,7 @@ use parking_lot::{Mutex, MutexGuard};
 use stoa_rpc::session::{
     Answer, AnswerPart, Decisions, FINDS_OUT_WITHIN, HowFar, SessionService, StatementOutcome, random_number,
 };
-use stoa_rpc::{Failure, FailureKind, Io, Result, SessionClient};
+use stoa_rpc::{Cause, Failure, FailureKind, Io, Result, SessionClient};
 
 use crate::answer::Taker;
 use crate::settings::{Settings, last_column};
@@ -282,7 +282,7 @@ pub(crate) fn leave_if_lost<T>(session: &SessionClient, outcome: Result<T>) -> R
 pub(crate) fn not_known(why: &str, failure: &Failure) -> Failure {
     let why = if why.is_empty() { String::new() } else { format!("{why}; ") };
     let what = "lost connection to the coordinator during a statement: its outcome is unknown";
-    Failure::new(FailureKind::Retryable, format!("{what} ({why}{})", failure.message))
+    Failure::new(FailureKind::Retryable, format!("{what} ({why}{})", failure.message)).because(Cause::UnknownOutcome)
 }
 
 fn after_parts(failure: &Failure) -> Failure {

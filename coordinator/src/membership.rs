@@ -23,7 +23,7 @@ use stoa_rpc::identity::NodeDirectory;
 use stoa_rpc::peer::{Decided, ForLeader};
 use stoa_rpc::replication::NodeInfo;
 use stoa_rpc::session::Cancelled;
-use stoa_rpc::{Failure, FailureKind, PeerPool};
+use stoa_rpc::{Cause, Failure, FailureKind, PeerPool};
 
 use crate::CLUSTER;
 use crate::directory::CatalogDirectory;
@@ -379,13 +379,17 @@ fn failed(path: &Path, error: &dyn std::fmt::Display) -> Error {
     Error::Invalid(format!("{}: {error}", path.display()))
 }
 
+/// A change of the catalog may have been made. Unlike after [`Error::Unknown`], callers that check the catalog first may try again.
+pub(crate) fn unknown_outcome(message: impl Into<String>) -> Error {
+    Failure::new(FailureKind::Retryable, message).because(Cause::UnknownOutcome).into()
+}
+
 /// An error of the consensus as one of the statement that needed it.
 pub(crate) fn consensus_error(error: ConsensusError) -> Error {
     match error {
         ConsensusError::Refused(why) | ConsensusError::Membership(why) => Error::Invalid(why),
-        ConsensusError::NotLeader { .. } | ConsensusError::Unknown(_) | ConsensusError::Stopped => {
-            Error::retryable(error.to_string())
-        }
+        ConsensusError::NotLeader { .. } | ConsensusError::Stopped => Error::retryable(error.to_string()),
+        ConsensusError::Unknown(_) => unknown_outcome(error.to_string()),
         ConsensusError::Storage(_) => Failure::new(FailureKind::Fatal, error.to_string()).into(),
     }
 }

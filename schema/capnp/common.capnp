@@ -99,6 +99,7 @@ struct Failure {
     noRole @52;              # the role does not exist or is not granted
     functionExists @53;      # a function of this name already exists
     globalVariable @54;      # a system variable that only SET GLOBAL can change
+    unknownOutcome @55;      # the statement may have taken effect
   }
 }
 

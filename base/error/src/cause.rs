@@ -160,4 +160,6 @@ causes! {
     FunctionExists,
     /// A system variable that only SET GLOBAL can change.
     GlobalVariable,
+    /// The statement may have taken effect.
+    UnknownOutcome,
 }

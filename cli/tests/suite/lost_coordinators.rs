@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use arrow::array::{ArrayRef, AsArray, Int64Array, RecordBatch};
 use arrow::datatypes::Int64Type;
-use stoa_client::{Cancelled, Client, Failure, FailureKind, Parameter};
+use stoa_client::{Cancelled, Cause, Client, Failure, FailureKind, Parameter};
 use stoa_testing::{let_time_pass, satisfies, wait_until};
 
 use crate::coordinators::leader;
@@ -129,7 +129,7 @@ fn a_forwarded_statement_has_an_unknown_outcome_if_the_leader_dies() {
     wait_until("the leader to run the statement", || silent_leaf.accept().map(|connection| connections.push(connection)).is_ok());
     cluster.signal(leader, "KILL");
     let failure = failure.join().unwrap();
-    assert!(failure.message.contains("its outcome is unknown"), "{failure:?}");
+    assert!(failure.message.contains("its outcome is unknown") && failure.cause == Cause::UnknownOutcome, "{failure:?}");
     let follower = format!("coordinator{}", (leader + 1) % 3 + 1);
     wait_until("the audit record", || log(&cluster, &follower).contains(r#"outcome="unknown" sql="ADD LEAF"#));
 }

@@ -15,7 +15,7 @@ use stoa_rpc::peer::{Decided, ForLeader, PeerService};
 use stoa_rpc::session::Cancelled;
 
 use super::ClusterAdmin;
-use crate::membership::consensus_error;
+use crate::membership::{consensus_error, unknown_outcome};
 
 /// How long a statement waits for the newest catalog before it fails because something is missing or not allowed.
 const CATCH_UP: Duration = Duration::from_millis(1500);
@@ -128,8 +128,7 @@ impl ClusterAdmin {
         ask_leader(self, cancel, |leader| {
             let ran = leader.call(|| cancel.check().is_err(), |peer, end| peer.decide_with_warnings(statement, end));
             cancel.check()?;
-            let answered = ran.filter(|ran| !matches!(ran, Err(failure) if failure.message == OUTCOME_UNKNOWN));
-            match answered.ok_or_else(|| Error::Unknown(OUTCOME_UNKNOWN.to_owned()))?? {
+            match ran.ok_or_else(|| unknown_outcome(OUTCOME_UNKNOWN))?? {
                 (Decided::Done { text, changed, rows, version }, warnings) => {
                     raised.extend(warnings);
                     self.wait_for(version, BEHIND);

@@ -359,9 +359,7 @@ impl Store for Cluster {
         }
         let before = self.shared.admin.catalog();
         match self.forward(&command.sql(), cancel) {
-            Err(error) if error.kind().is_retryable() => {
-                self.shared.admin.completed_removal(command, &before).ok_or(error).map(Some)
-            }
+            Err(error) if error.is_retryable() => self.shared.admin.completed_removal(command, &before).ok_or(error).map(Some),
             forwarded => Ok(forwarded?.map(|(outcome, _)| outcome)),
         }
     }

@@ -50,6 +50,7 @@ fn of_cause(cause: Cause) -> Option<ErrorCode> {
         | Cause::NoRole
         | Cause::FunctionExists
         | Cause::GlobalVariable
+        | Cause::UnknownOutcome
         | Cause::ColumnDenied
         | Cause::AccountLocked
         | Cause::UserLimit => return None,

@@ -143,7 +143,8 @@ impl Error {
             Error::Sql(error) => error.cause,
             Error::File(error) => error.cause(),
             Error::Known(cause, _) => *cause,
-            Error::Plan(_) | Error::Invalid(_) | Error::Denied(_) | Error::Unknown(_) | Error::Delivered(_) => Cause::Other,
+            Error::Unknown(_) => Cause::UnknownOutcome,
+            Error::Plan(_) | Error::Invalid(_) | Error::Denied(_) | Error::Delivered(_) => Cause::Other,
         }
     }
 

@@ -18,7 +18,7 @@ use crate::connection::{Connection, Connections, LinkState, NodeKind, Remote, SH
 use crate::identity::{NodeDirectory, read_node_info, write_node_info};
 use crate::messages::{Hello, newer_call, read_done, read_listing, read_texts, write_hello};
 use crate::session::Cancelled;
-use crate::{Failure, FailureKind, Io, Result, Security, row_stream};
+use crate::{Cause, Failure, FailureKind, Io, Result, Security, row_stream};
 
 /// The message for a statement that was sent to a leader and got no reply.
 pub const OUTCOME_UNKNOWN: &str = "the leader changed during the statement: its outcome is unknown, check it before retrying";
@@ -151,7 +151,7 @@ impl PeerService for RemotePeer {
         });
         // The statement's own failure is in the reply. Without a reply, the leader may have run it.
         let unanswered = |failure: Failure| match failure.kind {
-            FailureKind::Retryable => Failure::new(FailureKind::Retryable, OUTCOME_UNKNOWN),
+            FailureKind::Retryable => Failure::new(FailureKind::Retryable, OUTCOME_UNKNOWN).because(Cause::UnknownOutcome),
             _ => failure,
         };
         let reply = row_stream::drain(mpsc::channel::<()>(1).1, outcome, &mut |_| check(cancelled));

@@ -4,9 +4,9 @@
 
 use std::net::IpAddr;
 
-use stoa_error::FailureKind;
+use stoa_error::{Cause, FailureKind};
 
-use crate::{Activity, Error, Result, Store};
+use crate::{Activity, Result, Store};
 
 /// Bytes of a user name or a reason that are logged. Anybody can send them.
 const MAX_BYTES: usize = 256;
@@ -25,7 +25,7 @@ pub(crate) fn log_statement<T>(store: &dyn Store, activity: &Activity, sql: &str
     let outcome = match result {
         Ok(_) => "done",
         Err(error) if error.kind() == FailureKind::Denied => "denied",
-        Err(Error::Unknown(_)) => "unknown",
+        Err(error) if error.cause() == Cause::UnknownOutcome => "unknown",
         Err(_) => "failed",
     };
     let (user, client) = (store.deployment().user_name(), activity.host());
