@@ -10,14 +10,24 @@ use arrow::datatypes::Schema;
 use arrow::util::display::array_value_to_string;
 use stoa_engine::{Error, IfExists, Ingest, Outcome, Session};
 use stoa_exec::{CancelToken, Progress};
+use stoa_ingest::internal::Writers;
 use stoa_plan::{DataType, Literal};
 use stoa_rpc::Cause;
 use stoa_sql::Source;
+use stoa_testing::wait_until;
 
 use super::cases::{Case, Dialect};
 
 /// The stored value as text.
 type Stored = Result<String, Error>;
+
+/// Makes a pipeline read a new file at once.
+pub fn settle(path: &Path) {
+    let file = std::fs::File::open(path).unwrap();
+    file.set_modified(SystemTime::now() - Duration::from_secs(60)).unwrap();
+    // A process that another test is starting holds a copy of the writer's descriptor until it runs its program.
+    wait_until("the file is closed", || Writers::of(&file) != Writers::Some);
+}
 
 /// A session with a dialect.
 pub struct Client(Session, Dialect);
@@ -226,8 +236,7 @@ impl Bench {
         let found = self.stored("t", |id| {
             let path = self.files.join(format!("{id}.{extension}"));
             write(&path, id);
-            // A pipeline waits for a new file to settle.
-            std::fs::File::open(&path).unwrap().set_modified(SystemTime::now() - Duration::from_secs(60)).unwrap();
+            settle(&path);
             let loaded = self.client.run(&sql.replace("$path", path.to_str().unwrap()));
             self.plain.run("DROP PIPELINE IF EXISTS p").unwrap();
             loaded.map(drop)

@@ -1,13 +1,12 @@
 //! Every write route gives a row the same defaults and generated columns, and checks the same constraints.
 
 use std::path::Path;
-use std::time::{Duration, SystemTime};
 
 use arrow::util::display::array_value_to_string;
 use stoa_engine::Session;
 
 use super::cases::Dialect;
-use super::routes::{Client, pipeline};
+use super::routes::{Client, pipeline, settle};
 
 /// The dialect of a table, its columns after `id`, and the value of `v` in the row with the id 1. `None` if the row is refused.
 const TABLES: [(Dialect, &str, Option<&str>); 14] = [
@@ -50,7 +49,7 @@ pub fn disagreements(base: &Session, files: &Path) -> Vec<String> {
     let (path, client) = (files.join("rules.json"), |dialect| Client::new(base, dialect, "UTC", false));
     std::fs::create_dir_all(files).unwrap();
     std::fs::write(&path, "{\"id\": 1}\n").unwrap();
-    std::fs::File::open(&path).unwrap().set_modified(SystemTime::now() - Duration::from_secs(60)).unwrap();
+    settle(&path);
     let (plain, mut problems) = (client(Dialect::Stoa), vec![]);
     plain.run("CREATE OR REPLACE TABLE s AS SELECT 1 AS id").unwrap();
     for (dialect, columns, expected) in TABLES {
