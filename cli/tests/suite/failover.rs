@@ -140,7 +140,7 @@ fn a_leaf_that_hangs_is_replaced_and_fenced() {
 fn tpch_is_right_while_its_leaves_are_killed() {
     let cluster = Cluster::start(4);
     let tpch = || {
-        let mut command = cluster.command(&["tpch", "--scale", "0.1", "--runs", "1"]);
+        let mut command = cluster.command(&["tpch", "--scale", "0.1", "--runs", "7"]);
         command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
     };
     let right = |queries: Child| {
