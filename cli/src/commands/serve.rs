@@ -133,6 +133,7 @@ pub(super) fn run_then(args: &ServeArgs, further: &FurtherArgs, ready: &dyn Fn(&
         flight.iter().for_each(flight::Flight::cancel_all);
     };
     wind_down(&listener, Duration::from_secs_f64(args.shutdown_timeout), &running, &cancel);
+    engine.store().finish_archive();
     writeln!(out, "the server is shutting down").map_err(Error::from)
 }
 

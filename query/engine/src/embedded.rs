@@ -81,6 +81,13 @@ impl Embedded {
         )
     }
 
+    /// Uploads the last commits to the archive, and stops it. For a process that ends while other threads may still hold the store.
+    #[doc(hidden)]
+    pub fn finish_archive(&self) {
+        #[cfg(feature = "backup")]
+        self.archive.iter().for_each(|archive| archive.finish());
+    }
+
     /// Takes over a data directory that has just been opened, and recovers from interrupted DDL.
     ///
     /// # Errors

@@ -88,6 +88,15 @@ struct DirectorySource {
 }
 
 impl DirectoryArchive {
+    /// Uploads the last commits, and stops until the directory is opened again.
+    pub fn finish(&self) {
+        let (Some((archiver, _)), began) = (self.running.lock().take(), Instant::now()) else { return };
+        if let Err(failure) = archiver.flush(Demand::Head, &|| began.elapsed() > LAST_UPLOAD) {
+            tracing::warn!(%failure, "the last commits will be archived after the next start");
+        }
+        archiver.stop();
+    }
+
     /// Resumes archiving, if it was on.
     pub fn open(database: &Arc<Database>) -> Result<DirectoryArchive> {
         let archive =
@@ -179,11 +188,7 @@ impl Archives for DirectoryArchive {
 
 impl Drop for DirectoryArchive {
     fn drop(&mut self) {
-        let (Some((archiver, _)), began) = (self.running.get_mut().take(), Instant::now()) else { return };
-        if let Err(failure) = archiver.flush(Demand::Head, &|| began.elapsed() > LAST_UPLOAD) {
-            tracing::warn!(%failure, "the last commits will be archived after the next start");
-        }
-        archiver.stop();
+        self.finish();
     }
 }
 
