@@ -14,7 +14,7 @@ import servers
 WITHOUT_PRESET = ["typeorm", "sequelize"]
 ALL = ["drizzle", *WITHOUT_PRESET]
 # docs/clients/drivers.md gives the reasons.
-SETTINGS = {"drizzle": ("show_default_generated", "ON"), "sequelize": ("innodb_snapshot_isolation", "OFF")}
+SETTINGS = {"drizzle": ("show_mysql8_metadata", "ON"), "sequelize": ("innodb_snapshot_isolation", "OFF")}
 
 
 def deployments(binary: str) -> Iterator[tuple[str, servers.Server, list[str]]]:

@@ -38,7 +38,9 @@ fn the_preset_has_the_spellings_of_mysql_8() {
         CREATE TABLE typed (a SERIAL AUTO_INCREMENT, b BOOL, c INT(11), d TIMESTAMP DEFAULT (now()) ON UPDATE now(), e JSON DEFAULT ('{}'))
         SELECT column_type FROM information_schema.columns WHERE table_name = 'typed' ORDER BY ordinal_position => bigint unsigned tinyint(1) int timestamp json
         SELECT count(*) FROM information_schema.columns WHERE extra LIKE '%GENERATED%' => 0
-        SET show_default_generated = ON
+        CREATE TABLE written AS SELECT table_name, t.Table_Type FROM information_schema.tables t
+        SELECT column_name FROM information_schema.columns WHERE table_name = 'written' ORDER BY ordinal_position => table_name Table_Type
+        SET show_mysql8_metadata = ON
         SELECT column_default, extra FROM information_schema.columns WHERE column_name = 'd' => now() DEFAULT_GENERATED on update CURRENT_TIMESTAMP
         SELECT column_default, extra FROM information_schema.columns WHERE column_name = 'e' => '{}' DEFAULT_GENERATED
         CREATE TABLE names AS SELECT table_name, t.Table_Type, engine AS own FROM information_schema.tables t

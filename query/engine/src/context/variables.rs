@@ -103,7 +103,7 @@ pub(crate) struct Effective {
     pub locks_tables: bool,
     pub ddl_wait_timeout: Duration,
     pub strict_alter_algorithm: bool,
-    pub shows_default_generated: bool,
+    pub shows_mysql8_metadata: bool,
     /// The announced version, as versioned comments write it.
     pub version: u32,
     pub client_charset: Charset,
@@ -349,7 +349,7 @@ impl Variables {
             locks_tables: get("mysql_table_locks") == "ON",
             ddl_wait_timeout: Duration::from_millis(get("ddl_wait_timeout").parse().unwrap_or_default()),
             strict_alter_algorithm: get("strict_alter_algorithm") == "ON",
-            shows_default_generated: get("show_default_generated") == "ON",
+            shows_mysql8_metadata: get("show_mysql8_metadata") == "ON",
             skips_stored_programs: get("mysql_skip_stored_programs") == "ON",
             closes_idle: self.effective.closes_idle,
             version: preset::version_number(get("version")),

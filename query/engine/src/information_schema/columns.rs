@@ -45,7 +45,7 @@ pub(super) fn columns(source: &Source<'_>) -> Rows {
         let keys = table.def.declared_keys();
         for (at, column) in table.def.columns.iter().enumerate().filter(|(_, column)| table.columns.has(&column.name)) {
             let mut described =
-                of_table(&table.def, at, super::keys::column_key(&keys, &column.name), source.view.shows_default_generated)?;
+                of_table(&table.def, at, super::keys::column_key(&keys, &column.name), source.view.shows_mysql8_metadata)?;
             if !table.columns.has_all() {
                 described.generation.clear();
             }

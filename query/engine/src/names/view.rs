@@ -66,8 +66,8 @@ pub(crate) struct View<'a> {
     pub(crate) native_types: bool,
     /// The session announces MySQL 8, whose spellings `information_schema` then follows.
     pub(crate) is_mysql_8: bool,
-    /// `show_default_generated` is ON.
-    pub(crate) shows_default_generated: bool,
+    /// `show_mysql8_metadata` is ON.
+    pub(crate) shows_mysql8_metadata: bool,
     /// The collation of databases that declare none.
     pub(crate) server_collation: Option<stoa_plan::Collation>,
     /// The clients of the session's server.

@@ -180,7 +180,7 @@ impl Catalog for WithFiles<'_> {
     fn has_fixed_names(&self, table: &str) -> bool {
         // In MySQL 8 these tables are views.
         let database = TableName::decode(table).database.unwrap_or(self.view.store.database_name());
-        self.view.is_mysql_8 && database.eq_ignore_ascii_case(crate::information_schema::NAME)
+        self.view.shows_mysql8_metadata && database.eq_ignore_ascii_case(crate::information_schema::NAME)
     }
 
     fn needs_streaming(&self, name: &str) -> bool {

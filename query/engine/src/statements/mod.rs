@@ -123,7 +123,7 @@ impl Queries {
                 server_collation: self.cx().server_collation(),
                 native_types: settings.native_types,
                 is_mysql_8: self.cx().variables.effective().version >= 80000,
-                shows_default_generated: self.cx().variables.effective().shows_default_generated,
+                shows_mysql8_metadata: self.cx().variables.effective().shows_mysql8_metadata,
                 clients: self.cx().client.others.as_deref(),
                 show: None,
             },
