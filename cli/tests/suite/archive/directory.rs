@@ -1,6 +1,8 @@
 //! The archive of a data directory.
 
 use std::fs;
+use std::io::{BufRead, Read, Write};
+use std::net::TcpStream;
 use std::process::Command;
 use std::time::Duration;
 
@@ -155,6 +157,23 @@ fn a_start_with_a_clock_that_is_weeks_ahead_expires_nothing() {
     let after = moment(0);
     site.ok("data", "DELETE FROM t; CREATE MILESTONE 'end'");
     assert_eq!([before, after].map(|target| site.restored(&target, "SELECT count(*) FROM t").unwrap()), ["1", "4"]);
+}
+
+#[test]
+fn a_server_uploads_its_last_commits_although_a_client_is_connected() {
+    let site = Site::new();
+    site.ok("data", START);
+    // The connection's thread and the main thread end in any order.
+    for round in 1..=5 {
+        let mut server = site.serve("data", &["--http", "127.0.0.1:0"]);
+        let console = (&mut server.output).lines().find_map(|line| Some(line.unwrap().split_once("http://")?.1.to_owned()));
+        let mut browser = TcpStream::connect(console.unwrap().split('/').next().unwrap()).unwrap();
+        browser.write_all(b"GET / HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n").and_then(|()| browser.read_exact(&mut [0])).unwrap();
+        site.ok("data", &format!("INSERT INTO t VALUES ({round}, 0)"));
+        server.process.signal("TERM");
+        assert!(server.process.0.wait().unwrap().success());
+        assert_eq!(site.restored("LATEST", "SELECT count(*) FROM t").unwrap(), round.to_string());
+    }
 }
 
 #[test]

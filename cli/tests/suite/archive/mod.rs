@@ -27,8 +27,8 @@ struct Site {
 
 /// A server, which is killed when this is dropped.
 struct Server {
-    _process: Running,
-    _output: BufReader<ChildStdout>,
+    process: Running,
+    output: BufReader<ChildStdout>,
 }
 
 /// The present, shifted by some seconds.
@@ -77,7 +77,7 @@ impl Site {
         let mut process = Running(command.args(options).stdout(Stdio::piped()).stderr(log).spawn().unwrap());
         let mut output = BufReader::new(process.0.stdout.take().unwrap());
         assert!(output.read_line(&mut String::new()).unwrap() > 0, "{}", fs::read_to_string(self.path("log")).unwrap());
-        Server { _process: process, _output: output }
+        Server { process, output }
     }
 
     /// The rows of the results, without their first header.
