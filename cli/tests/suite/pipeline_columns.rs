@@ -287,6 +287,25 @@ fn a_second_header_is_recognized_by_few_or_numeric_names() {
 }
 
 #[test]
+fn numeric_names_and_variables_do_not_hide_a_reordered_header() {
+    let years = r#"id INT, "2023" INT, "2024" INT"#;
+    for (columns, clauses, text, error) in [
+        (r#"region TEXT, "2023" INT, "2024" INT"#, "", "region,2024,2023\nnorth,6,5\n", "reorders the columns"),
+        (years, "IGNORE 1 LINES", "id,2023,2024\n1,5,6\nid,2024,2023\n2,6,5\n", "line 3 is another header"),
+        (COLUMNS, "(id, @a, @b) SET qty = @a, price = @b", "id,qty,price\n1,2,100\nid,price,qty\n2,100,2\n", "another header"),
+    ] {
+        let place = Place::new();
+        place.file("in/a.csv", text);
+        let create = create(columns, &format!("SKIP ALL ERRORS {clauses}"));
+        assert_eq!(place.csv(&format!("{create}; {START}; SELECT count(*) AS n FROM t")), "n\n0\n", "{text}");
+        assert!(place.csv(ERRORS).contains(error), "{text}");
+    }
+    let place = Place::new();
+    place.file("in/a.csv", "id,2024,2023,note\n1,6,5,x\n");
+    assert_eq!(place.csv(&format!("{}; {START}; SELECT * FROM t", create(years, ""))), "id,2023,2024\n1,5,6\n");
+}
+
+#[test]
 fn copy_and_pipelines_compare_a_second_header_with_the_first() {
     let place = Place::new();
     place.file("in/a.csv", "id,C,C++,note\n1,5,6,x\nid,C++,C,note\n2,6,5,y\n");

@@ -18,15 +18,14 @@ impl Resemblance {
     #[must_use]
     pub fn of(names: &[String], fields: &[String], width: usize) -> Resemblance {
         let names: Vec<String> = names.iter().map(|name| simplified(name)).collect();
-        let (mut named, mut is_moved) = (0, false);
-        for (at, name) in fields.iter().enumerate() {
-            // A name such as `2024` could be a value.
-            if name.contains(char::is_alphabetic) && names.contains(name) {
-                named += 1;
-                is_moved |= names.get(at) != Some(name);
-            }
+        let mut found = Vec::from_iter(fields.iter().enumerate().filter(|(_, name)| !name.is_empty() && names.contains(name)));
+        // A name such as `2024` could be a value, unless the line has a word too and most of it is names.
+        let (is_word, cells) = (|(_, name): &(usize, &String)| name.contains(char::is_alphabetic), names.len().min(width));
+        if 2 * found.len() <= cells || !found.iter().any(is_word) {
+            found.retain(is_word);
         }
-        let has_many = named >= 2 && 2 * named >= names.len().min(width);
+        let (named, is_moved) = (found.len(), found.iter().any(|(at, name)| names.get(*at) != Some(name)));
+        let has_many = named >= 2 && 2 * named >= cells;
         let has_number = names.iter().any(|name| !name.is_empty() && name.chars().all(char::is_numeric));
         let is_elsewhere = |(at, field): &(usize, &String)| {
             let has_field = |name: &String| name.contains(field.as_str());

@@ -95,13 +95,13 @@ impl Csv {
     }
 
     fn use_header(&mut self, fields: &Fields, header: Header, head: Head<'_>) {
-        let Header { line, offset, has_titles, mapping } = header;
+        let Header { line, offset, has_titles, names, mapping } = header;
         mapping.unmapped.iter().for_each(|name| fields.notices.unmapped(name));
         if has_titles {
             fields.notices.add("lines above a header are skipped");
         }
         (self.clauses.skip, self.has_titles) = (Some(line), has_titles);
-        (self.width.fields, self.cells, self.unmapped) = (mapping.width, mapping.cells, mapping.unmapped);
+        (self.width.fields, self.cells, self.header) = (mapping.width, mapping.cells, Some(names));
         if self.clauses.delimiter.is_none() {
             let (sample, is_whole) = sample(head, offset);
             let trim = spacing(sample, is_whole, &self.dialect.full, mapping.width) == Spacing::Layout;

@@ -38,6 +38,7 @@ pub(super) struct Header {
     pub line: u64,
     pub offset: usize,
     pub has_titles: bool,
+    pub names: Vec<String>,
     pub mapping: Mapping,
 }
 
@@ -103,7 +104,7 @@ impl Csv {
                 && let Ok(mapping) = self.mapping(fields, &names)
                 && (is_likely || mapping.unmapped.is_empty())
             {
-                return Start::Header(Header { line: *number, offset: *offset, has_titles: !is_first, mapping });
+                return Start::Header(Header { line: *number, offset: *offset, has_titles: !is_first, names, mapping });
             }
             if !line.has_prefix {
                 continue;
@@ -136,12 +137,8 @@ impl Csv {
     /// See [`is_other_header`].
     pub(super) fn is_other_header(&self, fields: &Fields, text: &[u8]) -> bool {
         let Some(line) = self.leading_lines(Head { text, is_final: true }).next() else { return false };
-        let mut unmapped = self.unmapped.iter().map(String::as_str);
-        let name = |at| match self.cells.iter().position(|cell| *cell == Some(at)) {
-            Some(field) => fields.targets[field].name().to_owned(),
-            None => unmapped.next().unwrap_or_default().to_owned(),
-        };
-        is_other_header(&line.names(), &Vec::from_iter((0..self.width.fields).map(name)), &self.cells)
+        let by_position = || fields.targets.iter().take(self.width.fields).map(|target| target.name().to_owned()).collect();
+        is_other_header(&line.names(), &self.header.clone().unwrap_or_else(by_position), &self.cells)
     }
 
     /// Whether IGNORE n LINES skips a header that has the fields in their order.

@@ -62,8 +62,8 @@ pub(super) struct Csv {
     /// The cells of a record, and the one of each field.
     width: Width,
     cells: Vec<Option<usize>>,
-    /// The names of the header's other cells.
-    unmapped: Vec<String>,
+    /// The names in the header, unless the file is loaded by position.
+    header: Option<Vec<String>>,
     /// Lines precede the header.
     has_titles: bool,
     /// A later header must have the order of the fields. With IGNORE n LINES, only if the ignored header has.
@@ -82,7 +82,7 @@ impl Csv {
             dialect: Dialect::new(clauses.syntax(), &clauses),
             commas: is_open.then(|| Dialect::new(clauses.comma_syntax(), &clauses)),
             has_custom_separators,
-            unmapped: vec![],
+            header: None,
             has_titles: false,
             checks_headers: clauses.skip.is_none(),
             has_strict_lines: matches!(clauses.terminator(), b"\n" | b"\r\n"),
