@@ -101,6 +101,7 @@ impl Drop for Directory {
             sharing.end(LEAVES);
             drop(io);
         }
+        self.store.iter().for_each(|store| store.finish_archive());
         // Others may open it when this returns.
         let store = self.store.take().map(|store| Arc::downgrade(&store)).unwrap_or_default();
         wait(LEAVES, || store.strong_count() == 0);

@@ -194,3 +194,13 @@ def test_many_rows_are_inserted_at_once(con: stoa.Connection) -> None:
     con.executemany("INSERT INTO t VALUES ($id, upper($name), 0)", [{"id": -1, "name": "x"}])
     con.executemany("INSERT INTO t VALUES (?, ?, ?)", [])
     assert con.execute("SELECT name FROM t WHERE id < 3 ORDER BY id").fetchall() == [("X",), ("name 0",), ("a",), ("b",)]
+
+
+def test_a_program_archives_its_last_commits_before_it_ends(tmp_path):
+    with stoa.connect(tmp_path / "data") as con:
+        con.execute(f"CREATE TABLE t (a INT); ALTER DATABASE SET ARCHIVE TO '{tmp_path}/archive'")
+    for count in range(1, 6):
+        run("import stoa, sys; stoa.connect(sys.argv[1]).execute('INSERT INTO t VALUES (1)')", tmp_path / "data")
+        with stoa.connect(tmp_path / str(count)) as restored:
+            restored.execute(f"RESTORE DATABASE FROM '{tmp_path}/archive' AT LATEST")
+            assert restored.execute("SELECT count(*) FROM t").fetchone() == (count,)

@@ -32,8 +32,12 @@ pub fn run(args: &SqlArgs) -> Result<()> {
             stoa_files::reserve_standard_input();
             let connection = connect(args)?;
             #[cfg(feature = "cluster")]
-            let _sharing = connection.share();
-            return shell::run(&connection, args.format);
+            let sharing = connection.share();
+            let outcome = shell::run(&connection, args.format);
+            #[cfg(feature = "cluster")]
+            drop(sharing);
+            connection.engine().iter().for_each(|engine| engine.store().finish_archive());
+            return outcome;
         }
         _ => {
             stoa_files::reserve_standard_input();

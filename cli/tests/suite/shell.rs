@@ -184,3 +184,19 @@ fn scripts_take_help_and_backslash_terminators() {
     let helped = printed(run(&["-c", "help iif\nhelp functions; SELECT 1 AS help"]));
     assert!(helped.starts_with("if(condition, a, b)") && helped.contains("regexp_replace") && helped.ends_with("\nhelp\n1\n"));
 }
+
+#[test]
+fn the_shell_archives_its_last_commits_before_it_ends() {
+    let folder = tempfile::tempdir().unwrap();
+    let archive = folder.path().join("archive").display().to_string();
+    let start = format!("CREATE TABLE t (a INT); ALTER DATABASE SET ARCHIVE TO '{archive}'");
+    assert!(sql(folder.path()).args(["-c", &start]).status().unwrap().success());
+    for round in 1..=5 {
+        let mut shell = Terminal::with(folder.path(), &[]);
+        shell.run("INSERT INTO t VALUES (1);");
+        shell.quit();
+        let restore = format!("RESTORE DATABASE FROM '{archive}' AT LATEST; SELECT count(*) AS n FROM t");
+        let restored = sql(&folder.path().join(round.to_string())).args(["--format", "csv", "-c", &restore]).output().unwrap();
+        assert!(restored.stdout.ends_with(format!("n\n{round}\n").as_bytes()), "{restored:?}");
+    }
+}

@@ -63,7 +63,7 @@ impl Place<'_> {
             let mut upload = WriteMultipart::new_with_chunk_size(begun, part as usize);
             let sent = self.send(&mut upload, length, part, next).await;
             match sent {
-                Ok(()) => upload.finish().await.map(drop).map_err(|e| self.failed(e)),
+                Ok(()) => self.wanted(upload.finish()).await?.map(drop).map_err(|e| self.failed(e)),
                 Err(error) => {
                     // A store keeps, and charges for, the parts of what was never finished.
                     let _ = tokio::time::timeout(GIVE_UP, upload.abort()).await;
