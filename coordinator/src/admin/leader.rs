@@ -127,7 +127,10 @@ impl ClusterAdmin {
     ) -> Result<Option<(Outcome, Option<u64>)>> {
         ask_leader(self, cancel, |leader| {
             let ran = leader.call(|| cancel.check().is_err(), |peer, end| peer.decide_with_warnings(statement, end));
-            cancel.check()?;
+            // A cancellation must not hide that the statement has completed.
+            if !matches!(ran, Some(Ok((Decided::Done { .. }, _)))) {
+                cancel.check()?;
+            }
             match ran.ok_or_else(|| unknown_outcome(OUTCOME_UNKNOWN))?? {
                 (Decided::Done { text, changed, rows, version }, warnings) => {
                     raised.extend(warnings);

@@ -40,6 +40,7 @@ use stoa_catalog::decisions::Watermarks;
 use stoa_catalog::internal::{Metadata, Proposal};
 use stoa_catalog::placement::PlacementKind;
 use stoa_catalog::{Catalog, CatalogError, Command, Database as CatalogDatabase, FeatureLevel, LeafState, NodeId, Partition};
+use stoa_consensus::ConsensusError;
 use stoa_engine::{Error, Result, SessionDefaults, TableLocks, count, is_temporary};
 use stoa_rpc::LeafPool;
 use stoa_rpc::leaf::Change;
@@ -184,7 +185,11 @@ impl ClusterAdmin {
 
     /// Makes sure that this coordinator leads and has every change made so far.
     pub(crate) fn confirm(&self) -> Result<()> {
-        self.membership.consensus()?.confirm_leader().map(drop).map_err(consensus_error)
+        match self.membership.consensus()?.confirm_leader() {
+            // This changes nothing, so no outcome is in doubt.
+            Err(error @ ConsensusError::Unknown(_)) => Err(Error::retryable(error.to_string())),
+            confirmed => confirmed.map(drop).map_err(consensus_error),
+        }
     }
 
     /// Changes the catalog, as the leader.
