@@ -22,6 +22,7 @@ use crate::definition::TableDef;
 use crate::disk::Disk;
 use crate::disk::rationed::RationedDisk;
 use crate::disk::reserve::{Purpose, Reserve};
+use crate::disk::root::Root;
 use crate::log::{Change, FileEntry, InsertedRows, SegmentEntry};
 use crate::options::integrity::Integrity;
 use crate::position::Position;
@@ -39,6 +40,8 @@ pub(crate) struct Files {
     pub(crate) root: PathBuf,
     /// `None` on a disk that the caller has supplied.
     pub(crate) reserve: Option<Arc<Reserve>>,
+    /// `disk`, unless the caller has supplied it.
+    pub(crate) local: Option<RationedDisk>,
     /// Space is short, and a flush and a checkpoint would free some.
     pub(crate) has_garbage: AtomicBool,
     pub(crate) claims: Claims,
@@ -60,6 +63,7 @@ impl Files {
             disk,
             root,
             reserve: None,
+            local: None,
             has_garbage: AtomicBool::new(false),
             claims: Claims::default(),
             integrity: Integrity::default(),
@@ -72,14 +76,14 @@ impl Files {
     /// The same on the operating system's disk, with a reserve. The folder, or its leaf, must be locked.
     pub(crate) fn local(root: PathBuf) -> Files {
         let reserve = Reserve::of(&root);
-        let disk = Arc::new(RationedDisk { reserve: Arc::clone(&reserve), segments: Purpose::Growth });
-        Files { reserve: Some(reserve), ..Files::new(disk, root) }
+        let disk = RationedDisk { root: Root::claim(&root), reserve: Arc::clone(&reserve), segments: Purpose::Growth };
+        Files { reserve: Some(reserve), local: Some(disk.clone()), ..Files::new(Arc::new(disk), root) }
     }
 
     /// The disk for building segments of a purpose.
     pub(crate) fn disk_for(&self, segments: Purpose) -> Arc<dyn Disk> {
-        let Some(reserve) = self.reserve.clone() else { return Arc::clone(&self.disk) };
-        Arc::new(RationedDisk { reserve, segments })
+        let Some(local) = self.local.clone() else { return Arc::clone(&self.disk) };
+        Arc::new(RationedDisk { segments, ..local })
     }
 
     pub(crate) fn segment_disk(&self) -> SegmentDisk {

@@ -235,8 +235,9 @@ impl CopyReceiver {
             disk.remove_folder(root).map_err(io_error(root))?;
         }
         let files = Arc::new(Files::local(root.to_path_buf()));
-        let tables = files.tables();
-        files.disk.create_folder(&tables).map_err(io_error(&tables))?;
+        for folder in [root, &files.tables()] {
+            files.disk.create_folder(folder).map_err(io_error(folder))?;
+        }
         Ok(CopyReceiver { files, purpose: Purpose::Growth, fsync })
     }
 

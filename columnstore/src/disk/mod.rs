@@ -10,6 +10,7 @@ pub(crate) mod paged;
 pub(crate) mod private;
 pub(crate) mod rationed;
 pub(crate) mod reserve;
+pub(crate) mod root;
 pub(crate) mod waiting;
 
 use std::fs::{self, File};

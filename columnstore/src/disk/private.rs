@@ -40,8 +40,24 @@ pub fn create_private_folder(path: &Path) -> io::Result<()> {
 
 /// As [`create_private_folder`], within a data directory: the folders above it are private too.
 pub(crate) fn create_private_folders(path: &Path) -> io::Result<()> {
+    private_folder().recursive(true).create(path)
+}
+
+/// Creates the missing folders of a relative path in `parent`, which must exist.
+pub(super) fn create_private_subfolders(parent: &Path, relative: &Path) -> io::Result<()> {
+    let path = parent.join(relative);
+    let create = || private_folder().create(&path).or_else(|error| if path.is_dir() { Ok(()) } else { Err(error) });
+    match (create(), relative.parent().filter(|above| !above.as_os_str().is_empty())) {
+        (Err(error), Some(above)) if error.kind() == io::ErrorKind::NotFound => {
+            create_private_subfolders(parent, above).and_then(|()| create())
+        }
+        (created, _) => created,
+    }
+}
+
+fn private_folder() -> DirBuilder {
     let mut builder = DirBuilder::new();
     #[cfg(unix)]
     std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
-    builder.recursive(true).create(path)
+    builder
 }

@@ -7,13 +7,16 @@ use std::sync::Arc;
 use arrow::buffer::Buffer;
 
 use super::reserve::{Purpose, Reserve};
+use super::root::Root;
 use super::{Disk, DiskFile, FileBytes, FileStamp, LocalDisk, LocalFile};
 
 /// Concurrent writers may take the space that was released for a write.
 const RETRIES: usize = 8;
 
 /// A [`LocalDisk`] on which the kind of a file decides how much of the reserve it may use.
+#[derive(Clone)]
 pub(crate) struct RationedDisk {
+    pub root: Arc<Root>,
     pub reserve: Arc<Reserve>,
     /// The purpose of the segments that are built or received on it.
     pub segments: Purpose,
@@ -59,11 +62,13 @@ impl Ration {
 
 impl Disk for RationedDisk {
     fn create(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
+        self.root.check()?;
         let ration = self.ration(path);
         Ok(Box::new(RationedFile { file: ration.spend(0, || LocalFile::create(path))?, ration }))
     }
 
     fn open(&self, path: &Path) -> io::Result<Box<dyn DiskFile>> {
+        self.root.check()?;
         Ok(Box::new(RationedFile { file: LocalFile::open(path)?, ration: self.ration(path) }))
     }
 
@@ -96,23 +101,28 @@ impl Disk for RationedDisk {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.root.check()?;
         self.ration(from).spend(0, || LocalDisk.rename(from, to))
     }
 
     fn link(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.root.check()?;
         LocalDisk.link(from, to)
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
+        self.root.check()?;
         LocalDisk.remove(path)
     }
 
     fn remove_folder(&self, path: &Path) -> io::Result<()> {
+        self.root.check()?;
         LocalDisk.remove_folder(path)
     }
 
     fn create_folder(&self, path: &Path) -> io::Result<()> {
-        self.ration(path).spend(0, || LocalDisk.create_folder(path))
+        self.root.check()?;
+        self.ration(path).spend(0, || self.root.create_folder(path))
     }
 
     fn list(&self, path: &Path) -> io::Result<Vec<(String, bool)>> {

@@ -134,8 +134,6 @@ impl Segment {
     ) -> Result<()> {
         let (Some(home), Some(key)) = (self.stored.home(), self.state_key(view)) else { return Ok(()) };
         let (disk, path) = (&*home.disk, self.stored.state_path(home, key));
-        // A data directory that was moved away must not be created again.
-        disk.length(self.path()).map_err(io_error(self.path()))?;
         disk.create_folder(&home.states.path).map_err(io_error(&home.states.path))?;
         let temporary = path.with_extension("new");
         let _ = disk.remove(&temporary);

@@ -23,6 +23,42 @@ fn two_opens_are_refused() {
     Database::open(folder.path(), options(64)).unwrap();
 }
 
+/// Tries to add a segment and to write a checkpoint.
+fn assert_cannot_write(database: &Arc<Database>) {
+    let load = database.writer("t").and_then(|mut writer| writer.push(&wide_rows(&wide_table("t"), 100, 1000)));
+    assert!(matches!(load, Err(Error::Io { .. })), "{load:?}");
+    database.create_table(wide_table("logged")).unwrap();
+    assert!(database.checkpoint().is_err());
+}
+
+#[test]
+fn a_deleted_directory_is_not_created_again() {
+    let folder = tempfile::tempdir().unwrap();
+    let root = folder.path().join("copy");
+    let database = Database::open(&root, options(64)).unwrap();
+    fill(&database, "t", 100);
+    fs::rename(&root, folder.path().join("deleted")).unwrap();
+    assert_cannot_write(&database);
+    assert!(!root.exists());
+}
+
+#[test]
+fn a_deleted_directory_does_not_change_its_successor() {
+    let folder = tempfile::tempdir().unwrap();
+    let root = folder.path().join("copy");
+    let deleted = Database::open(&root, options(64)).unwrap();
+    fill(&deleted, "t", 100);
+    fs::rename(&root, folder.path().join("deleted")).unwrap();
+    let successor = Database::open(&root, options(64)).unwrap();
+    fill(&successor, "t", 70);
+    assert_cannot_write(&deleted);
+    deleted.drop_table("t", false).unwrap();
+    drop((deleted, successor));
+    let successor = Database::open(&root, options(64)).unwrap();
+    assert_eq!(read_sorted(&successor.table("t").unwrap()).unwrap(), wide_rows(&wide_table("t"), 0, 70));
+    assert!(successor.table("logged").is_none());
+}
+
 #[test]
 fn another_version_is_refused() {
     let folder = tempfile::tempdir().unwrap();
