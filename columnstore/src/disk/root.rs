@@ -1,4 +1,4 @@
-//! Keeps an open data directory from writing where its folder used to be.
+//! Confines the writes of an open data directory to its own folder.
 //!
 //! Queries and background tasks can hold a directory after its folder was deleted or moved. Their writes must neither create the
 //! folder again nor change another directory that has taken its path.
