@@ -73,6 +73,7 @@ pub mod internal {
     pub use crate::disk::mapped::has_excess_mappings;
     pub use crate::disk::private::{create_private_folder, private_file, replace_file};
     pub use crate::disk::reserve::Reserve;
+    pub use crate::disk::root::move_directory;
     pub use crate::disk::waiting::{without_repair, without_waiting};
     pub use crate::index::alphabet::Alphabet;
     pub use crate::index::key_encoding::{KeyRanges, MAX_KEY_BYTES};

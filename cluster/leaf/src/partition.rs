@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, RwLock};
-use stoa_columnstore::internal::Journal;
+use stoa_columnstore::internal::{Journal, move_directory};
 use stoa_columnstore::{CopyReceiver, Database, Durability, Options, ViewBuilder};
 use stoa_rpc::replication::{CopyOrder, CopyReport, CopyRole, Position, RoleOrder};
 use stoa_rpc::{Failure, FailureKind, Result};
@@ -417,7 +417,7 @@ impl Partition {
         if end.lsn > 0 && state.lineage.must_keep(end, sent(Database::open(&received, self.home.options.clone())?.position())) {
             self.home.orphans.adopt(&old, &self.home.database, self.ordinal, DIVERGED)?;
         }
-        fs::rename(received, &new).map_err(|e| io(&new, &e))?;
+        move_directory(&received, &new).map_err(|e| io(&new, &e))?;
         if self.home.options.fsync {
             let synced = fs::File::open(&self.home.folder).and_then(|folder| folder.sync_all());
             synced.map_err(|e| io(&self.home.folder, &e))?;

@@ -38,8 +38,6 @@ use tables::Tables;
 pub(crate) struct Files {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) root: PathBuf,
-    /// `None` on a disk that the caller has supplied.
-    pub(crate) reserve: Option<Arc<Reserve>>,
     /// `disk`, unless the caller has supplied it.
     pub(crate) local: Option<RationedDisk>,
     /// Space is short, and a flush and a checkpoint would free some.
@@ -62,7 +60,6 @@ impl Files {
             spool: Arc::new(Spool::off(Arc::clone(&disk), &root)),
             disk,
             root,
-            reserve: None,
             local: None,
             has_garbage: AtomicBool::new(false),
             claims: Claims::default(),
@@ -75,9 +72,13 @@ impl Files {
 
     /// The same on the operating system's disk, with a reserve. The folder, or its leaf, must be locked.
     pub(crate) fn local(root: PathBuf) -> Files {
-        let reserve = Reserve::of(&root);
-        let disk = RationedDisk { root: Root::claim(&root), reserve: Arc::clone(&reserve), segments: Purpose::Growth };
-        Files { reserve: Some(reserve), local: Some(disk.clone()), ..Files::new(Arc::new(disk), root) }
+        let disk = RationedDisk { root: Root::claim(&root), reserve: Reserve::of(&root), segments: Purpose::Growth };
+        Files { local: Some(disk.clone()), ..Files::new(Arc::new(disk), root) }
+    }
+
+    /// `None` on a disk that the caller has supplied.
+    pub(crate) fn reserve(&self) -> Option<&Arc<Reserve>> {
+        self.local.as_ref().map(|disk| &disk.reserve)
     }
 
     /// The disk for building segments of a purpose.

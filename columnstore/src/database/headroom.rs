@@ -39,7 +39,7 @@ fn deletes(change: &Change) -> bool {
 
 fn admit_for(purpose: Purpose, before: &Catalog, changes: &[Change], bytes: usize) -> Result<()> {
     let files = &before.files;
-    let Some(reserve) = &files.reserve else { return Ok(()) };
+    let Some(reserve) = files.reserve() else { return Ok(()) };
     if before.tables.totals().expiring > 0 {
         reserve.make_permanent();
     }

@@ -10,12 +10,13 @@ use super::repair::CheckedSegments;
 use crate::catalog::manifest::MANIFEST;
 use crate::catalog::{Catalog, directory};
 use crate::disk::FileStamp;
+use crate::disk::root::is_removed;
 use crate::error::{corrupt, io_error};
 use crate::{Result, log};
 
 impl Database {
     /// Verifies that a restart would recover every commit, and writes a checkpoint otherwise. `is_in_use` must be false once the
-    /// deletion of the directory has begun, so that it is not created again.
+    /// deletion of the directory has begun, so that its missing files are not reported as damage.
     #[must_use]
     pub fn check_log(self: &Arc<Self>, is_in_use: impl FnOnce() -> bool) -> CheckedSegments {
         let (files, mut checked) = (&self.files, CheckedSegments::default());
@@ -70,7 +71,7 @@ impl Database {
 
     fn replace_log(self: &Arc<Self>) -> Result<()> {
         let (disk, root) = (&*self.files.disk, self.root());
-        if disk.list(root).map_err(io_error(root))?.is_empty() {
+        if is_removed(disk, root).map_err(io_error(root))? {
             return Err(corrupt(root, "the directory is missing"));
         }
         self.write_checkpoint()?;

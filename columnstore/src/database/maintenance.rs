@@ -75,7 +75,7 @@ fn folds_of_flush<'a>(database: &'a Database, table: &'a Table, partition: usize
 
 /// What a job rewrites without folds, and the folds that come before that.
 fn plan<'a>(database: &'a Database, table: &'a Table, partition: usize, job: Job) -> Result<(RewriteJob<'a>, Folds<'a>)> {
-    let (part, reserve) = (&table.partitions[partition], database.files.reserve.as_ref());
+    let (part, reserve) = (&table.partitions[partition], database.files.reserve());
     let before = match job {
         Job::Flush => return Ok((RewriteJob::folding(vec![], part.memory.next()), folds_of_flush(database, table, partition))),
         Job::MergeAll => return Ok((RewriteJob::merge(part.segments.iter().map(|s| s.segment.id()).collect()), (vec![], None))),

@@ -310,7 +310,8 @@ impl Database {
 fn open_files(files: Files, options: Options, lock: Box<dyn Any + Send + Sync>) -> Result<Arc<Database>> {
     let root = &files.root.clone();
     let indexer = options.indexes.then(Arc::default);
-    let spool = Arc::new(Spool::new(Arc::clone(&files.disk), root, files.reserve.clone(), options.clock.clone(), options.fsync));
+    let spool =
+        Arc::new(Spool::new(Arc::clone(&files.disk), root, files.reserve().cloned(), options.clock.clone(), options.fsync));
     let files = Arc::new(Files { integrity: options.integrity.clone(), indexer, spool, ..files });
     directory::prepare(&files, options.fsync)?;
     let (mut catalog, first_log) = Catalog::load(&files)?;
@@ -367,7 +368,7 @@ impl Drop for Database {
 /// The disk reserve of a data directory, unless it was opened on another [`Disk`].
 #[must_use]
 pub fn reserve_of(database: &Database) -> Option<&Reserve> {
-    database.files.reserve.as_deref()
+    database.files.reserve().map(Arc::as_ref)
 }
 
 /// A snapshot of the tables of a data directory.

@@ -11,10 +11,25 @@ use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
+use super::Disk;
 use super::private::{create_private_folders, create_private_subfolders};
 
 /// The latest user of each path in this process.
 static USERS: Mutex<BTreeMap<PathBuf, Weak<Root>>> = Mutex::new(BTreeMap::new());
+
+/// Whether the folder of a data directory is missing or empty. A repair must not write there.
+pub(crate) fn is_removed(disk: &dyn Disk, root: &Path) -> io::Result<bool> {
+    Ok(disk.list(root)?.is_empty())
+}
+
+/// Moves a closed data directory to a path, after it has stopped the writes of a deleted one that is still open there.
+///
+/// # Errors
+/// Those of [`std::fs::rename`].
+pub fn move_directory(from: &Path, to: &Path) -> io::Result<()> {
+    drop(Root::claim(to));
+    std::fs::rename(from, to)
+}
 
 /// The folder of a data directory.
 pub(crate) struct Root {

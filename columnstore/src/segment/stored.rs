@@ -21,6 +21,7 @@ use super::opened::{Opened, Origin, ticks};
 use super::states::{StateFailures, StateFolder, States};
 use super::verified_file::VerifiedFile;
 use crate::cache::Group;
+use crate::disk::root::is_removed;
 use crate::disk::waiting::ensure_may_repair;
 use crate::disk::{Disk, FileBytes, FileStamp};
 use crate::error::{corrupt, io_error};
@@ -407,7 +408,7 @@ impl StoredSegment {
     /// Queries may outlive a copy of a partition, whose files are then missing without being damaged.
     fn is_directory_removed(&self, home: &SegmentDisk) -> bool {
         let root = self.path.ancestors().nth(PATH_DEPTH);
-        root.is_some_and(|root| home.disk.list(root).is_ok_and(|names| names.is_empty()))
+        root.is_some_and(|root| is_removed(&*home.disk, root).unwrap_or(false))
     }
 
     pub(crate) fn note_damaged(&self, error: &Error) {

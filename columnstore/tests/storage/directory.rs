@@ -60,6 +60,20 @@ fn a_deleted_directory_does_not_change_its_successor() {
 }
 
 #[test]
+fn a_deleted_directory_does_not_change_one_that_is_moved_to_its_path() {
+    let folder = tempfile::tempdir().unwrap();
+    let (root, received) = (folder.path().join("copy"), folder.path().join("received"));
+    let deleted = Database::open(&root, options(64)).unwrap();
+    fill(&deleted, "t", 100);
+    fs::rename(&root, folder.path().join("deleted")).unwrap();
+    fill(&Database::open(&received, options(64)).unwrap(), "t", 70);
+    stoa_columnstore::internal::move_directory(&received, &root).unwrap();
+    assert_cannot_write(&deleted);
+    let moved = Database::open(&root, options(64)).unwrap();
+    assert_eq!(read_sorted(&moved.table("t").unwrap()).unwrap(), wide_rows(&wide_table("t"), 0, 70));
+}
+
+#[test]
 fn another_version_is_refused() {
     let folder = tempfile::tempdir().unwrap();
     drop(Database::open(folder.path(), options(64)).unwrap());

@@ -33,7 +33,7 @@ impl Resync {
         manifest_bytes: u64,
         other_bytes: u64,
     ) -> Option<Resync> {
-        let (reserve, own_files) = (replica.files.reserve.clone()?, replica.copy_source().files());
+        let (reserve, own_files) = (replica.files.reserve().cloned()?, replica.copy_source().files());
         let mut missing: HashMap<&str, FileFingerprint> = files.collect();
         let is_lost = |own: &SegmentFile| own.segment.file().is_damaged() && !missing.contains_key(own.name.as_str());
         if !reserve.is_short() && !own_files.iter().any(is_lost) {
