@@ -47,6 +47,25 @@ fn every_spelling_of_a_filter_runs_on_a_child_column() {
 }
 
 #[test]
+fn scattered_paths_of_a_large_segment_are_read_after_a_restart() {
+    // Which rows have a path, or another type at it, takes several pages to store.
+    let (rows, draw) = (300_000_u64, |i: u64| i * i % 1_000_003 % 10);
+    let document = r#"'{"n":' || i || CASE WHEN d < 4 THEN ',"some":1' ELSE '' END
+        || ',"mixed":' || CASE WHEN d < 6 THEN '7' WHEN d < 8 THEN '"7"' ELSE '8' END || '}'"#;
+    let place = Place::new();
+    place.csv(&format!(
+        "CREATE TABLE t (shard INT, j JSON, original TEXT, SHARD KEY (shard));
+         INSERT INTO t SELECT 0, CAST(s AS JSON), s
+         FROM (SELECT {document} AS s FROM (SELECT i, i * i % 1000003 % 10 AS d FROM range({rows}) r (i)) a) b;
+         OPTIMIZE TABLE t FLUSH"
+    ));
+    for (filter, below) in [("j->>'some' = '1'", 4), ("(j->>'mixed')::INT = 7", 8), ("CAST(j AS TEXT) = original", 10)] {
+        let count = (0..rows).filter(|i| draw(*i) < below).count();
+        assert_eq!(place.csv(&format!("SELECT count(*) AS n FROM t WHERE {filter}")), format!("n\n{count}\n"), "{filter}");
+    }
+}
+
+#[test]
 fn whole_values_are_read_only_on_request() {
     let place = place();
     for (query, read) in [

@@ -37,7 +37,7 @@ fn arrays() -> Vec<ArrayRef> {
 }
 
 /// The column with one page inverted, and the number of its repairs.
-fn lazy(array: &ArrayRef, encoded: &Encoded, damaged: usize) -> (EncodedColumn, Arc<AtomicUsize>) {
+pub(super) fn lazy(array: &ArrayRef, encoded: &Encoded, damaged: usize) -> (EncodedColumn, Arc<AtomicUsize>) {
     let (good, mut bad) = (Buffer::from_slice_ref(&encoded.bytes), encoded.bytes.clone());
     bad.chunks_mut(PAGE_BYTES).nth(damaged).into_iter().flatten().for_each(|byte| *byte = !*byte);
     let pages = Buffer::from_vec(page_checksums(&good).collect::<Vec<u8>>());

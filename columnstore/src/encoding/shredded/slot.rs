@@ -174,13 +174,13 @@ impl Part {
     }
 
     /// The rows of a range that are not NULL, as a mask. The range starts at a block.
-    fn valid(&self, first: usize, rows: usize) -> Vec<u64> {
+    fn valid(&self, first: usize, rows: usize) -> Result<Vec<u64>> {
         let Some(presence) = &self.presence else {
             let mut words = vec![u64::MAX; mask::words(rows)];
-            self.column.nulls.retain(true, first, rows, &mut words);
-            return words;
+            self.column.opened()?.nulls.retain(true, first, rows, &mut words);
+            return Ok(words);
         };
-        presence.words(first, rows)
+        Ok(presence.words(first, rows))
     }
 }
 
@@ -362,7 +362,7 @@ impl JsonSlot {
         mut filter: impl FnMut(usize, usize, &mut [u64]) -> Result<()>,
     ) -> Result<()> {
         let mut filter = |first, rows, words: &mut [u64]| {
-            let mut untyped = self.untyped_part().map_or(vec![], |part| part.valid(first, rows));
+            let mut untyped = self.untyped_part().map_or(Ok(vec![]), |part| part.valid(first, rows))?;
             untyped.iter_mut().zip(&*words).for_each(|(untyped, word)| *untyped &= word);
             filter(first, rows, words)?;
             words.iter_mut().zip(untyped).for_each(|(word, untyped)| *word |= untyped);

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use arrow::array::{Array, ArrayRef, AsArray, StringViewArray};
-use arrow::buffer::Buffer;
 use arrow::datatypes::DataType;
 use rand::prelude::*;
 use stoa_json::{Kind, Value};
 
 use super::*;
+use crate::encoding::loading_tests::lazy;
 use crate::encoding::{EncodedColumn, encode};
 
 const KEYS: [&str; 10] = ["a", "b", "c", "d", "e", "", "é", "x,y", r"\u0061", r"q\\"];
@@ -52,14 +52,9 @@ fn object(rng: &mut StdRng, shape: usize, noise: f64, depth: usize) -> String {
     format!("{{{}}}", members.join(","))
 }
 
+/// The children as a large segment has them: not opened until they are read.
 fn store(documents: &StringViewArray) -> Option<Vec<Arc<EncodedColumn>>> {
-    let open = |Child { values, .. }| {
-        let encoded = encode(&values).unwrap();
-        Arc::new(
-            EncodedColumn::open(encoded.encoding, values.data_type(), values.len(), Buffer::from_slice_ref(encoded.bytes))
-                .unwrap(),
-        )
-    };
+    let open = |Child { values, .. }| Arc::new(lazy(&values, &encode(&values).unwrap(), usize::MAX).0);
     Some(shred(documents).unwrap()?.into_iter().map(open).collect())
 }
 
