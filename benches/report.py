@@ -163,7 +163,9 @@ class Dataset(contextlib.ExitStack):
         return lambda text, expected: engine.best_time(text, self.args.runs, expected)
 
     def open_peers(self) -> dict[str, Peer]:
-        wanted = [("Hyper", self.args.hyper, self.open_hyper), ("ClickHouse", self.args.clickhouse, self.open_clickhouse)]
+        # Hyper cannot store lists or structs.
+        with_hyper = self.args.hyper and self.name != "nested"
+        wanted = [("Hyper", with_hyper, self.open_hyper), ("ClickHouse", self.args.clickhouse, self.open_clickhouse)]
         return {name: start() for name, is_wanted, start in wanted if is_wanted}
 
 
