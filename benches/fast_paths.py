@@ -21,9 +21,9 @@ import subprocess
 import sys
 from collections.abc import Iterator
 
+from cpu_clock import cpu_time
 from passes import Timing, arguments, report, suites
 from shapes import OnCluster, Stoa, fresh
-from storage_costs import cpu_time
 
 DISABLED, LOG = "STOA_DISABLED_FAST_PATHS", "STOA_FAST_PATH_LOG"
 # A smaller speed-up is not worth further runs.

@@ -22,13 +22,13 @@ import tempfile
 import time
 from collections.abc import Callable
 from contextlib import closing
-from ctypes import CDLL, byref, c_int
 from functools import partial
 from pathlib import Path
 from statistics import median
 from typing import Any
 
 import lake_tables
+from cpu_clock import cpu_time
 
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT / "ci/pipelines/tests"))
@@ -40,26 +40,15 @@ QUERIES = {path.stem: path.read_text().strip().rstrip(";") for path in sorted((R
 Variant = Callable[[str], tuple[float, Any]]
 
 
-def cpu_clock(pid: int) -> int:
-    """The clock of a process's CPU time, which is finer than the ticks of /proc."""
-    clock = c_int()
-    if CDLL(None).clock_getcpuclockid(pid, byref(clock)):
-        sys.exit(f"process {pid} has no CPU clock")
-    return clock.value
-
-
 def stoa_variant(node: Any, database: str, sources: dict[str, str]) -> Variant:
     """A session in a new database with a view for each source."""
     node.server.sql(f"CREATE DATABASE {database}")
-    cursor, clock = node.server.connect(database, ssl_disabled=True).cursor(), cpu_clock(node.process.pid)
+    cursor = node.server.connect(database, ssl_disabled=True).cursor()
     for name, source in sources.items():
         cursor.execute(f"CREATE VIEW {name} AS SELECT * FROM {source}")
 
     def run(query: str) -> tuple[float, Any]:
-        began = time.clock_gettime(clock)
-        cursor.execute(query)
-        rows = cursor.fetchall()
-        return time.clock_gettime(clock) - began, rows
+        return cpu_time([node.process.pid], lambda: cursor.execute(query)), cursor.fetchall()
 
     return run
 

@@ -19,7 +19,7 @@ import subprocess
 import sys
 
 import shapes
-from storage_costs import cpu_time
+from cpu_clock import cpu_time
 
 WARM_UP_RUNS = 2
 

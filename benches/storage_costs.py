@@ -13,11 +13,11 @@ import os
 import pathlib
 import statistics
 import subprocess
-import time
 from collections.abc import Callable
 
 import duckdb
 
+from cpu_clock import cpu_time
 from files import fresh
 from large_table import Server, cold_server, evict
 
@@ -31,13 +31,6 @@ UPDATE = "UPDATE orders SET o_shippriority = o_shippriority + 1"
 def bytes_read(process: Server, run: Callable[[], object]) -> tuple[int, object]:
     before, row = process.counter("io", "read_bytes"), run()
     return process.counter("io", "read_bytes") - before, row
-
-
-def cpu_time(pids: list[int], run: Callable[[], object]) -> float:
-    clocks = [~pid << 3 | 2 for pid in pids]  # See clock_getcpuclockid(3).
-    began = sum(map(time.clock_gettime, clocks))
-    run()
-    return sum(map(time.clock_gettime, clocks)) - began
 
 
 def compare_reads(args: argparse.Namespace, work: pathlib.Path, name: str, query: str) -> None:

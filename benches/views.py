@@ -6,7 +6,6 @@ Needs Linux, and chdb, duckdb and PyMySQL from PyPI. CPU time is that of the who
 from __future__ import annotations
 
 import argparse
-import ctypes
 import re
 import sys
 import tempfile
@@ -21,6 +20,8 @@ from typing import Any
 
 import duckdb
 from chdb.session import Session
+
+from cpu_clock import cpu_seconds
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "ci/pipelines/tests"))
 
@@ -46,14 +47,13 @@ REPORTS = {
 class Server:
     node: Any
     cursor: Any
-    clock: int
 
     def run(self, sql: str) -> list[Any]:
         self.cursor.execute(sql)
         return sorted(self.cursor.fetchall())
 
     def cpu(self) -> float:
-        return 1000 * time.clock_gettime(self.clock)
+        return 1000 * cpu_seconds([self.node.process.pid])[0]
 
     def settle(self) -> None:
         """Waits until background work has ended."""
@@ -79,10 +79,8 @@ def serve(work: Path, *arguments: str) -> Iterator[Server]:
     node = harness.Node("serve", work, ["--files", str(work), *arguments], {"STOA_THREADS": "2"})
     try:
         node.start()
-        clock = ctypes.c_int()
-        assert ctypes.CDLL(None).clock_getcpuclockid(node.process.pid, ctypes.byref(clock)) == 0
         with node.server.connect("stoa") as connection:
-            yield Server(node, connection.cursor(), clock.value)
+            yield Server(node, connection.cursor())
     finally:
         node.kill()
 

@@ -8,11 +8,11 @@ import json
 import os
 import pathlib
 import subprocess
-import time
 from collections.abc import Callable, Iterator
 from typing import Any, TypeVar
 
 import wire
+from cpu_clock import cpu_seconds
 from files import fresh
 
 HOST = "127.0.0.1"
@@ -34,8 +34,7 @@ class Server:
             host=HOST, port=self.port, user="root", password=self.password, database="stoa", autocommit=True, ssl_disabled=True).cursor()
 
     def cpu_seconds(self) -> float:
-        # The ID that clock_getcpuclockid returns on Linux. This clock includes threads that have exited.
-        return sum(time.clock_gettime(~pid << 3 | 2) for pid in self.pids)
+        return sum(cpu_seconds(self.pids))
 
     def status(self, field: str) -> int:
         """The sum of a field of /proc/PID/status over all processes."""

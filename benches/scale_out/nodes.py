@@ -14,6 +14,8 @@ from typing import Any, NamedTuple
 
 import pymysql
 
+from cpu_clock import cpu_seconds
+
 COUNTERS = struct.Struct("4q")
 ENVIRONMENT = {name: value for name, value in os.environ.items() if not name.startswith("STOA_")}
 # The nodes share a few cores, so a slow reply must not cause a failover.
@@ -47,11 +49,6 @@ class Node:
                 return
         raise SystemExit(f"{command} did not start")
 
-    def usage(self) -> Usage:
-        # The ID that clock_getcpuclockid returns on Linux. This clock includes threads that have exited.
-        clock = ~self.process.pid << 3 | 2
-        return Usage(time.clock_gettime(clock) * 1e3, *COUNTERS.unpack(self.counters.read_bytes()))
-
 
 class Cluster:
     """One coordinator, which is the first node, and the database `stoa` with two copies."""
@@ -71,6 +68,11 @@ class Cluster:
         self.cursor.execute(text)
         return list(self.cursor.fetchall())
 
+    def usage(self) -> list[Usage]:
+        """What each node has used since its start."""
+        times = cpu_seconds([node.process.pid for node in self.nodes])
+        return [Usage(seconds * 1e3, *COUNTERS.unpack(node.counters.read_bytes())) for node, seconds in zip(self.nodes, times, strict=True)]
+
     def calibrate(self) -> None:
         """Records what each node uses per second without clients."""
         self.idle = [Usage(0, 0, 0, 0, 0)] * len(self.nodes)
@@ -78,10 +80,10 @@ class Cluster:
 
     def measure(self, work: Callable[[], object], runs: int = 1) -> list[Usage]:
         """The mean usage of each node for one run, less its idle usage."""
-        before, began = [node.usage() for node in self.nodes], time.monotonic()
+        before, began = self.usage(), time.monotonic()
         for _ in range(runs):
             work()
-        after, seconds = [node.usage() for node in self.nodes], time.monotonic() - began
+        after, seconds = self.usage(), time.monotonic() - began
         return [
             Usage(*(max(0, end - start - idle * seconds) / runs for start, end, idle in zip(*node, strict=True)))
             for node in zip(before, after, self.idle, strict=True)
