@@ -50,7 +50,7 @@ QUERIES = {
                      "avg(score) FILTER (WHERE channel = 'channel 1') FROM payments GROUP BY country",
     "least texts": "SELECT shop, min(sku), max(country) FROM payments GROUP BY shop",
     "filter of DOUBLEs": "SELECT count(*) FROM payments WHERE amount BETWEEN 100 AND 300 AND score > 500",
-    "filter of truth values": "SELECT count(*), sum(score) FROM payments WHERE refunded",
+    "filter of booleans": "SELECT count(*), sum(score) FROM payments WHERE refunded",
     "filter by a list": "SELECT count(*) FROM payments WHERE shop IN (3, 17, 29, 31, 80, 101, 150, 222, 260, 299)",
     "filter by all but a list": "SELECT count(*) FROM payments WHERE shop NOT IN (3, 17, 29) AND items % 3 = 1",
     "filter by alternatives": "SELECT count(*) FROM payments WHERE amount > 990 OR items = 3 OR country = 'country 7'",
