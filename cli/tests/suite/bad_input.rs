@@ -343,7 +343,7 @@ fn a_load_that_is_killed_leaves_nothing() {
         let engine = Engine::with_setup(&data, &setup()).unwrap();
         let table = engine.database().table("t").unwrap();
         assert_eq!(table.segments().count(), files(&data, "segment").len(), "files that no table has");
-        assert!(files(&data, "new").is_empty());
+        assert_eq!(files(&data, "new"), Vec::<&Path>::new());
     }
 }
 

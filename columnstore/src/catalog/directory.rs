@@ -188,7 +188,9 @@ pub fn lock_file(path: &Path) -> Result<Option<File>> {
 /// Removes files that the catalog does not name: those of loads that did not commit, and of dropped tables and indexes.
 pub(crate) fn remove_leftovers(catalog: &Catalog) -> Result<()> {
     let files = &catalog.files;
-    let _ = files.disk.remove(&files.root.join(TEMPORARY));
+    for temporary in [TEMPORARY, VERSION_TEMPORARY] {
+        let _ = files.disk.remove(&files.root.join(temporary));
+    }
     adopt_states(catalog);
     let indexes: Vec<PathBuf> = catalog.segment_parts().flat_map(|part| part.index_files().adopt()).collect();
     let parts = catalog.segment_parts().chain(pinned_segments(catalog).flat_map(crate::Segment::parts));

@@ -122,6 +122,7 @@ fn leftovers_of_a_crash_are_removed() {
     drop(database);
     let files = count_files(folder.path());
     fs::write(folder.path().join("manifest.new"), "half a mani").unwrap();
+    fs::write(folder.path().join("stoa.version.new"), "").unwrap();
     fs::write(folder.path().join("tables/0/0/999.segment"), "half a segment").unwrap();
     fs::create_dir_all(folder.path().join("tables/17/0")).unwrap();
     fs::write(folder.path().join("tables/17/0/5.segment"), "of a dropped table").unwrap();
