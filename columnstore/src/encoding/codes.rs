@@ -74,6 +74,9 @@ impl EncodedColumn {
     /// The rows of a block that are not NULL. Bits past the last row are arbitrary.
     pub fn validity(&self, block: usize, out: &mut [u64; BLOCK_ROWS / 64]) {
         out.fill(u64::MAX);
-        self.opened().unwrap_or(self).nulls.retain(true, block * BLOCK_ROWS, BLOCK_ROWS, out);
+        // Callers have the codes of the column, so it is open.
+        if let Ok(nulls) = self.nulls() {
+            nulls.retain(true, block * BLOCK_ROWS, BLOCK_ROWS, out);
+        }
     }
 }

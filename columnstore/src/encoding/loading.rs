@@ -2,7 +2,7 @@
 //!
 //! A column of a file passes through stages: unopened, open with [`Deferred`] entries, decoded, and after damage, repaired. Readers
 //! take no lock, so each stage is an immutable [`EncodedColumn`] that points to its successor. Every entry point first asks for the
-//! stage that it needs: [`EncodedColumn::opened`] for NULLs and parameters, [`EncodedColumn::decoded`] for entries, and
+//! stage that it needs: [`EncodedColumn::opened`] for parameters, [`EncodedColumn::decoded`] for entries, and
 //! [`EncodedColumn::load`] for rows.
 
 use std::ops::Range;
@@ -32,6 +32,8 @@ const WIDE_BLOCK_BYTES: usize = 4 * PAGE_BYTES;
 #[derive(Debug)]
 pub(super) struct Loading {
     pub(super) source: Section,
+    /// Meaningless in an unopened stage, so other modules get it from [`EncodedColumn::nulls`].
+    nulls: Nulls,
     /// The blocks that are verified and validated.
     blocks: AtomicBits,
     successor: OnceLock<Box<EncodedColumn>>,
@@ -40,8 +42,8 @@ pub(super) struct Loading {
 }
 
 impl Loading {
-    fn new(source: Section, blocks: AtomicBits) -> Loading {
-        Loading { source, blocks, successor: OnceLock::new(), advancing: Mutex::new(()) }
+    fn new(source: Section, nulls: Nulls, blocks: AtomicBits) -> Loading {
+        Loading { source, nulls, blocks, successor: OnceLock::new(), advancing: Mutex::new(()) }
     }
 }
 
@@ -94,8 +96,8 @@ impl EncodedColumn {
         (rows, nulls): (usize, usize),
         source: Section,
     ) -> std::result::Result<Self, String> {
-        let (body, loading) = (Body::Unopened { nulls }, Loading::new(source, AtomicBits::new(1)));
-        Ok(EncodedColumn { encoding, wide: None, ty: ty.clone(), kind: kind_of(ty)?, rows, nulls: Nulls::None, body, loading })
+        let (body, loading) = (Body::Unopened { nulls }, Loading::new(source, Nulls::None, AtomicBits::new(1)));
+        Ok(EncodedColumn { encoding, wide: None, ty: ty.clone(), kind: kind_of(ty)?, rows, body, loading })
     }
 
     /// As [`EncodedColumn::open`], for a blob that may be lazy, or have some of its values in child columns.
@@ -130,7 +132,7 @@ impl EncodedColumn {
             body.load(&source, 0..rows)?;
         }
         let blocks = AtomicBits::new(if is_lazy { rows.div_ceil(PACKED) } else { 0 });
-        Ok(EncodedColumn { encoding, wide: None, ty: ty.clone(), kind, rows, nulls, body, loading: Loading::new(source, blocks) })
+        Ok(EncodedColumn { encoding, wide: None, ty: ty.clone(), kind, rows, body, loading: Loading::new(source, nulls, blocks) })
     }
 
     /// The latest stage.
@@ -148,6 +150,18 @@ impl EncodedColumn {
     pub(super) fn opened(&self) -> Result<&EncodedColumn> {
         let column = self.current();
         if matches!(column.body, Body::Unopened { .. }) { column.advance(None) } else { Ok(column) }
+    }
+
+    /// The rows that are NULL.
+    #[inline]
+    pub(super) fn nulls(&self) -> Result<&Nulls> {
+        Ok(&self.opened()?.loading.nulls)
+    }
+
+    /// The number of rows that are NULL. Reads nothing.
+    #[must_use]
+    pub fn null_count(&self) -> usize {
+        if let Body::Unopened { nulls } = self.body { nulls } else { self.loading.nulls.count(self.rows) }
     }
 
     /// A stage that also has its entries.

@@ -74,7 +74,6 @@ pub use codes::{CodeMapping, PackedCodes};
 use condition::{Condition, Kind};
 pub(crate) use estimate::{encode_for_cascade, encode_plain, encode_uuids, encode_validity};
 use loading::{Loading, Used};
-use nulls::Nulls;
 pub use pairs::{PairFilter, Relation};
 pub(crate) use rows::{read_rows, write_rows};
 pub use selection::Selection;
@@ -231,7 +230,6 @@ pub struct EncodedColumn {
     ty: DataType,
     kind: Kind,
     rows: usize,
-    nulls: Nulls,
     body: Body,
     loading: Loading,
     /// See [`widened`].
@@ -257,12 +255,6 @@ impl EncodedColumn {
     #[must_use]
     pub fn rows(&self) -> usize {
         self.rows
-    }
-
-    /// Rows that are NULL.
-    #[must_use]
-    pub fn null_count(&self) -> usize {
-        if let Body::Unopened { nulls } = self.body { nulls } else { self.nulls.count(self.rows) }
     }
 
     /// For people, e.g. `dictionary(7 entries plain, codes 3 bits)`.
@@ -353,12 +345,12 @@ impl EncodedColumn {
             return self.filter_text(prepared, text, (first_row, rows), mask);
         }
         match (&prepared.condition, &prepared.plan) {
-            (Condition::IsNull, _) => self.nulls.retain(false, first_row, rows, mask),
-            (Condition::IsNotNull, _) => self.nulls.retain(true, first_row, rows, mask),
+            (Condition::IsNull, _) => self.nulls()?.retain(false, first_row, rows, mask),
+            (Condition::IsNotNull, _) => self.nulls()?.retain(true, first_row, rows, mask),
             (Condition::Function(_), FilterPlan::Entries(set)) if set.null_passes => {
                 let mut nulls = mask.to_vec();
-                self.nulls.retain(false, first_row, rows, &mut nulls);
-                self.nulls.retain(true, first_row, rows, mask);
+                self.nulls()?.retain(false, first_row, rows, &mut nulls);
+                self.nulls()?.retain(true, first_row, rows, mask);
                 self.filter_blocks(prepared, first_row, rows, mask);
                 mask.iter_mut().zip(nulls).for_each(|(word, nulls)| *word |= nulls);
             }
@@ -366,7 +358,7 @@ impl EncodedColumn {
                 self.filter_read(&prepared.condition, first_row, rows, mask)?;
             }
             (_, plan) => {
-                self.nulls.retain(true, first_row, rows, mask);
+                self.nulls()?.retain(true, first_row, rows, mask);
                 self.filter_blocks(prepared, first_row, rows, mask);
                 if plan.reads() {
                     self.filter_read(&prepared.condition, first_row, rows, mask)?;
@@ -441,7 +433,7 @@ impl EncodedColumn {
     }
 
     fn read_loaded(&self, first_row: usize, rows: usize, selection: Option<&[u32]>) -> Result<ArrayRef> {
-        let nulls = self.nulls.read(first_row, rows, selection);
+        let nulls = self.nulls()?.read(first_row, rows, selection);
         self.body.read(&self.ty, self.kind, first_row, rows, selection, nulls)
     }
 
@@ -460,7 +452,7 @@ impl EncodedColumn {
     }
 
     fn read_loaded_selection(&self, first_row: usize, rows: usize, selection: &Selection) -> Result<ArrayRef> {
-        let nulls = self.nulls.read_selected(first_row, rows, selection);
+        let nulls = self.nulls()?.read_selected(first_row, rows, selection);
         if let Body::RunLength(body) = &self.body
             && let Some(masked) = body.masked(first_row, selection)
         {
@@ -482,13 +474,13 @@ impl EncodedColumn {
     pub fn value(&self, row: usize) -> Result<Option<Datum>> {
         self.check_range(row, 1)?;
         let column = self.load(row..row + 1, Used::All)?;
-        if column.nulls.is_null(row) { Ok(None) } else { column.body.value(self.kind, row) }
+        if column.nulls()?.is_null(row) { Ok(None) } else { column.body.value(self.kind, row) }
     }
 
     /// The same as an array.
     pub(crate) fn value_array(&self, row: usize) -> Result<ArrayRef> {
         match &self.body {
-            Body::Constant(body) if row < self.rows && !self.nulls.is_null(row) => self.widened(Arc::clone(body.entries())),
+            Body::Constant(body) if row < self.rows && !self.nulls()?.is_null(row) => self.widened(Arc::clone(body.entries())),
             _ => array_of(self.value(row)?, self.wide.as_ref().unwrap_or(&self.ty)),
         }
     }

@@ -65,7 +65,7 @@ impl PairFilter {
         };
         mask::clear_tail(words, rows);
         for column in columns {
-            column.nulls.retain(true, first_row, rows, words);
+            column.nulls()?.retain(true, first_row, rows, words);
         }
         match self.distance {
             ..0x8000 => retain([left, right], first_row, self.range(u16::MAX, u16::MAX / 2), u16::wrapping_sub, words),

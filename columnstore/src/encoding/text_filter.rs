@@ -198,7 +198,7 @@ impl EncodedColumn {
         (first_row, rows): (usize, usize),
         mask: &mut [u64],
     ) -> Result<()> {
-        self.nulls.retain(true, first_row, rows, mask);
+        self.nulls()?.retain(true, first_row, rows, mask);
         let (mut marks, mut selection, mut undecided) = (Marks::default(), vec![], vec![0; mask.len()]);
         // Undecided rows are decoded twice, so a test that leaves many of them is skipped for the remaining blocks.
         let (mut tested, mut left) = (0, 0);

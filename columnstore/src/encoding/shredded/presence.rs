@@ -50,7 +50,7 @@ impl Presence {
     }
 
     pub fn open(child: Arc<EncodedColumn>, rows: usize) -> Result<Presence> {
-        let nulls = expect(child, &DataType::Boolean, rows)?.opened()?.nulls.read(0, rows, None);
+        let nulls = expect(child, &DataType::Boolean, rows)?.nulls()?.read(0, rows, None);
         let absent = nulls.ok_or_else(|| damaged("empty sparse column"))?.into_inner();
         let mut presence = Presence { absent, ranks: vec![0] };
         for block in 0..rows / BLOCK_ROWS {

@@ -177,7 +177,7 @@ impl Part {
     fn valid(&self, first: usize, rows: usize) -> Result<Vec<u64>> {
         let Some(presence) = &self.presence else {
             let mut words = vec![u64::MAX; mask::words(rows)];
-            self.column.opened()?.nulls.retain(true, first, rows, &mut words);
+            self.column.nulls()?.retain(true, first, rows, &mut words);
             return Ok(words);
         };
         Ok(presence.words(first, rows))
