@@ -2,14 +2,13 @@
 //! restart. The file is a lower bound: it is not synced, and an unreadable one counts as empty.
 
 use std::fs;
-use std::io::Write as _;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
 use std::time::Duration;
 
 use stoa_catalog::LeafState;
-use stoa_columnstore::internal::private_file;
+use stoa_columnstore::internal::replace_file;
 use stoa_engine::Result;
 
 use crate::cluster::{Shared, in_parallel};
@@ -69,9 +68,7 @@ fn sample(shared: &Shared) {
 fn store(shared: &Shared, path: &Path, stored: &mut Vec<u8>) {
     let bytes = serde_json::to_vec(&*shared.admin.watermarks.lock()).unwrap_or_default();
     if bytes != *stored {
-        let temporary = path.with_extension("new");
-        let written = private_file().create(true).truncate(true).open(&temporary).and_then(|mut file| file.write_all(&bytes));
-        match written.and_then(|()| fs::rename(&temporary, path)) {
+        match replace_file(path, &bytes, false) {
             Ok(()) => *stored = bytes,
             Err(error) => tracing::debug!(%error, "could not write {}", path.display()),
         }

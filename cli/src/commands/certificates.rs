@@ -2,7 +2,7 @@
 //!
 //! Invariants: an existing key stays, unless the caller replaces it, and a file is there whole or not at all.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::Write as _;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -12,6 +12,7 @@ use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose, date_time_ymd,
 };
 
+use stoa_columnstore::internal::replace_file;
 use stoa_rpc::check_certificate;
 
 use crate::args::CertificatesArgs;
@@ -152,16 +153,7 @@ fn unfit(path: &Path, error: &rcgen::Error) -> Error {
 
 /// Replaces a file that only its owner may read. Readers see the old one or the new one.
 fn store(path: &Path, text: &str) -> Result<()> {
-    let new = path.with_extension("new");
-    // What a try before this one left would keep its own mode.
-    let _ = fs::remove_file(&new);
-    let mut options = File::options();
-    options.write(true).create_new(true);
-    #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    let mut file = options.open(&new).map_err(Error::file(&new))?;
-    file.write_all(text.as_bytes()).map_err(Error::file(&new))?;
-    fs::rename(&new, path).map_err(Error::file(path))
+    replace_file(path, text.as_bytes(), false).map_err(Error::file(path))
 }
 
 /// Where the files of a cluster on one machine are.

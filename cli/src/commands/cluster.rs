@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 use stoa_client::{Client, FailureKind, Login, Options, Security, Tls, TlsFiles};
-use stoa_columnstore::internal::{create_private_folder, private_file};
+use stoa_columnstore::internal::{create_private_folder, private_file, replace_file};
 
 use super::certificates::Certificates;
 use super::console::CONSOLE_LINE;
@@ -112,11 +112,9 @@ impl Record {
 
     /// The secret is in it: only its owner may read it. Readers see the old one or the new one.
     fn store(&self, dir: &Path) -> Result<()> {
-        let (path, new) = (Record::path(dir), dir.join("cluster.json.new"));
+        let path = Record::path(dir);
         let text = serde_json::to_string_pretty(self).map_err(|e| Error::Invalid(e.to_string()))?;
-        let mut file = private_file().create(true).truncate(true).open(&new).map_err(Error::file(&new))?;
-        file.write_all(text.as_bytes()).map_err(Error::file(&new))?;
-        fs::rename(&new, &path).map_err(Error::file(&path))
+        replace_file(&path, text.as_bytes(), false).map_err(Error::file(&path))
     }
 
     fn new(coordinators: u32, leaves: u32) -> Result<Record> {

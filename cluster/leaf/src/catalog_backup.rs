@@ -8,14 +8,14 @@
 //! level 1    "STOACAT1", then for each record: u64 length of the rest, u64 version, data, u64 checksum
 //! ```
 
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 use stoa_columnstore::checksum;
-use stoa_columnstore::internal::private_file;
+use stoa_columnstore::internal::replace_file;
 use stoa_rpc::leaf::{CatalogReply, CatalogUpdate};
 use stoa_rpc::{Failure, FailureKind, Result};
 
@@ -153,27 +153,8 @@ impl CatalogBackup {
     }
 
     fn replace(&self, bytes: &[u8]) -> io::Result<()> {
-        let new = self.path.with_extension("new");
-        match fs::remove_file(&new) {
-            Err(e) if e.kind() != io::ErrorKind::NotFound => return Err(e),
-            _ => {}
-        }
-        let mut file = private(&new)?;
-        file.write_all(bytes)?;
-        if self.fsync {
-            file.sync_all()?;
-        }
-        fs::rename(&new, &self.path)?;
-        match self.path.parent().filter(|_| self.fsync) {
-            Some(folder) => File::open(folder)?.sync_all(),
-            None => Ok(()),
-        }
+        replace_file(&self.path, bytes, self.fsync)
     }
-}
-
-/// A new file for its owner alone: the hashes of passwords are in it.
-fn private(path: &Path) -> io::Result<File> {
-    private_file().create_new(true).open(path)
 }
 
 /// The catalog that the leaf in a folder keeps, as the coordinator wrote it and followed by its deltas, if there is one.

@@ -4,12 +4,12 @@
 //! DIR/identity, DIR/identity.bak    lines of `key value`; the last line is `checksum` of all bytes before it
 //! ```
 
-use std::fs::{self, File};
-use std::io::{self, Write};
+use std::fs;
+use std::io;
 use std::path::Path;
 
 use stoa_columnstore::checksum;
-use stoa_columnstore::internal::private_file;
+use stoa_columnstore::internal::replace_file;
 use stoa_rpc::replication::{FeatureLevel, Identity};
 
 const FILES: [&str; 2] = ["identity", "identity.bak"];
@@ -41,15 +41,7 @@ impl IdentityFile {
 
     /// Replaces each file atomically.
     pub fn write(&self, directory: &Path, fsync: bool) -> io::Result<()> {
-        let sync = |file: File| if fsync { file.sync_all() } else { Ok(()) };
-        let new = directory.join("identity.new");
-        for name in FILES {
-            let mut file = private_file().create(true).truncate(true).open(&new)?;
-            file.write_all(self.text().as_bytes())?;
-            sync(file)?;
-            fs::rename(&new, directory.join(name))?;
-        }
-        sync(File::open(directory)?)
+        FILES.iter().try_for_each(|name| replace_file(&directory.join(name), self.text().as_bytes(), fsync))
     }
 
     fn text(&self) -> String {

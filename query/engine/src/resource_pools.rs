@@ -1,14 +1,14 @@
 //! The listing of resource pools, and their file in a data directory.
 
-use std::fs::{self, File};
-use std::io::{self, Write as _};
+use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int64Array, RecordBatch, StringViewArray};
 use parking_lot::Mutex;
 use stoa_admin::{DEFAULT_POOL, PoolSetting, ResourcePools};
-use stoa_columnstore::internal::private_file;
+use stoa_columnstore::internal::replace_file;
 
 use crate::{Error, Outcome, Result, Store};
 
@@ -78,16 +78,9 @@ impl PoolFile {
             return Ok(done);
         }
         let path = directory.join(FILE);
-        let replace = || {
-            let temporary = path.with_extension("new");
-            let mut file = private_file().create(true).truncate(true).open(&temporary)?;
-            file.write_all(&serde_json::to_vec_pretty(&pools)?)?;
-            file.sync_all()?;
-            fs::rename(&temporary, &path)?;
-            *self.current.lock() = Arc::new(pools);
-            File::open(&*directory)?.sync_all()
-        };
-        replace().map_err(|error| Error::Invalid(format!("cannot write {}: {error}", path.display())))?;
+        let write = || replace_file(&path, &serde_json::to_vec_pretty(&pools)?, true);
+        write().map_err(|error| Error::Invalid(format!("cannot write {}: {error}", path.display())))?;
+        *self.current.lock() = Arc::new(pools);
         Ok(done)
     }
 }

@@ -1,14 +1,14 @@
 //! The thread that writes the history of a server to its directory. Nothing is synced, and no statement waits for it.
 
 use std::fs::{self, File};
-use std::io::{self, Read as _, Write as _};
+use std::io::{self, Read as _};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use stoa_columnstore::internal::{create_private_folder, private_file};
+use stoa_columnstore::internal::{create_private_folder, replace_file};
 
 use super::History;
 use super::record::records;
@@ -124,8 +124,6 @@ fn write(store: &HistoryStore, folder: &Path, has_room: &dyn Fn() -> bool, saves
     let mut bytes = summary.encode();
     drop(summary);
     bytes.truncate(usize::try_from(limit).unwrap_or(usize::MAX));
-    let new = path.with_extension("new");
-    let saved = private_file().create(true).truncate(true).open(&new).and_then(|mut file| file.write_all(&bytes));
-    saved.and_then(|()| fs::rename(&new, &path)).inspect_err(|_| store.summary.lock().is_dirty = true)?;
+    replace_file(&path, &bytes, false).inspect_err(|_| store.summary.lock().is_dirty = true)?;
     Ok(bytes.len())
 }
