@@ -19,6 +19,8 @@ from pathlib import Path
 from statistics import median, quantiles
 from typing import Any
 
+from cpu_clock import cpu_seconds
+
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "ci/pipelines/tests"))
 harness, seaweed, s3_proxy = map(importlib.import_module, ("harness", "seaweed", "s3_proxy"))
 
@@ -51,12 +53,12 @@ def write(stoa: Any, seconds: float) -> int:
 
 def cost(stoa: Any, seconds: float, is_archived: bool) -> tuple[float, int]:
     """CPU seconds per commit, including the upload of the last ones."""
-    before = stoa.cpu_seconds()
+    before = sum(cpu_seconds(stoa.pids()))
     with ThreadPoolExecutor(CLIENTS) as pool:
         commits = sum(pool.map(lambda _: write(stoa, seconds), range(CLIENTS)))
     if is_archived:
         stoa.sql(f"CREATE MILESTONE '{time.time()}'")
-    return (stoa.cpu_seconds() - before) / commits, commits
+    return (sum(cpu_seconds(stoa.pids())) - before) / commits, commits
 
 
 def lags(stoa: Any, seconds: float) -> list[float]:

@@ -10,14 +10,14 @@ import sys
 import time
 
 from cluster import Cluster
+from cpu_clock import cpu_seconds
 
 
 def used(pid):
-    """Seconds of processor time, and switches, of the threads that there are."""
-    seconds, switches = 0.0, 0
+    """The CPU seconds of a process, and the context switches of its current threads."""
+    [seconds], switches = cpu_seconds([pid]), 0
     for task in pathlib.Path(f"/proc/{pid}/task").iterdir():
         try:
-            seconds += int((task / "schedstat").read_text().split()[0]) / 1e9
             switches += int(next(l for l in (task / "status").read_text().splitlines() if l.startswith("voluntary")).split()[1])
         except (FileNotFoundError, ProcessLookupError):
             pass

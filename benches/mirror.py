@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import argparse
 import importlib
-import os
 import subprocess
 import sys
 import tempfile
@@ -18,6 +17,8 @@ from contextlib import closing, contextmanager
 from pathlib import Path
 from statistics import median, quantiles
 from typing import Any
+
+from cpu_clock import cpu_seconds
 
 sys.path[:0] = [str(Path(__file__).resolve().parents[1] / f"ci/{name}/tests") for name in ("pipelines", "mirror")]
 harness, postgres, sources = map(importlib.import_module, ("harness", "postgres", "sources"))
@@ -37,9 +38,9 @@ def deployment(shape: str, env: dict[str, str] | None = None) -> Iterator[tuple[
 
 def timed(stoa: Any, work: Callable[[], Any]) -> tuple[float, float]:
     """Elapsed seconds, and CPU seconds of all Stoa processes."""
-    began, cpu = time.monotonic(), stoa.cpu_seconds()
+    began, cpu = time.monotonic(), sum(cpu_seconds(stoa.pids()))
     work()
-    return time.monotonic() - began, stoa.cpu_seconds() - cpu
+    return time.monotonic() - began, sum(cpu_seconds(stoa.pids())) - cpu
 
 
 def copy(shape: str, rows: int) -> str:
@@ -91,7 +92,7 @@ def backlog(shape: str, rows: int) -> str:
         peer.sql("ALTER SUBSCRIPTION s ENABLE", user="postgres")
         harness.eventually(lambda: peer.sql(f"SELECT latest_end_lsn >= '{end}' FROM pg_stat_subscription", user="postgres"), [(True,)], timeout=600)
         [(worker,)] = peer.sql("SELECT pid FROM pg_stat_subscription", user="postgres")
-        theirs = sum(map(int, Path(f"/proc/{worker}/stat").read_text().rpartition(")")[2].split()[11:13])) / os.sysconf("SC_CLK_TCK")
+        [theirs] = cpu_seconds([worker])
     return f"backlog: {own / rows * 1e6:.1f} us of CPU per row, {own / theirs:.2f} of a subscription's worker"
 
 

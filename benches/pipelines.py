@@ -26,6 +26,8 @@ from typing import Any
 import duckdb
 from confluent_kafka import Producer
 
+from cpu_clock import cpu_seconds
+
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "ci/pipelines/tests"))
 
 import apache_kafka
@@ -200,9 +202,9 @@ def backlog_cost(
 ) -> tuple[float, float]:
     """The CPU seconds and the elapsed seconds of loading a topic."""
     stoa.sql(f"CREATE PIPELINE p AS LOAD DATA {source} INTO TABLE t {clauses}")
-    used, began = stoa.cpu_seconds(), time.perf_counter()
+    used, began = sum(cpu_seconds(stoa.pids())), time.perf_counter()
     stoa.sql("START PIPELINE p FOREGROUND")
-    cost = stoa.cpu_seconds() - used, time.perf_counter() - began
+    cost = sum(cpu_seconds(stoa.pids())) - used, time.perf_counter() - began
     assert stoa.sql("SELECT count(*), sum(id) FROM t") == [
         (rows, rows * (rows - 1) // 2)
     ]

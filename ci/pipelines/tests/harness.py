@@ -136,10 +136,8 @@ class Stoa:
             return error.args[1]
         raise AssertionError(f"succeeded: {text}")
 
-    def cpu_seconds(self):
-        """User and system time of all nodes."""
-        fields = [Path(f"/proc/{node.process.pid}/stat").read_text().rpartition(")")[2].split() for node in self.nodes]
-        return sum(int(own[11]) + int(own[12]) for own in fields) / os.sysconf("SC_CLK_TCK")
+    def pids(self):
+        return [node.process.pid for node in self.nodes]
 
     def logs(self):
         return "".join(node.log.read_text(errors="replace") for node in self.nodes)
