@@ -109,16 +109,6 @@ fn embedded(cases: Vec<Case>) {
     check(&open(&folder.path().join("data")), &folder.path().join("files"), cases);
 }
 
-fn on_leaves(count: usize) {
-    let folder = tempfile::tempdir().unwrap();
-    std::fs::create_dir(folder.path().join("files")).unwrap();
-    let files = vec![folder.path().join("files").canonicalize().unwrap()];
-    // With this setting, leaves read even small files.
-    let settings = Settings { always_shuffle: true, ..Settings::default() };
-    let leaves = Leaves::with_files(folder.path(), &[files.clone(), files.clone()], &files, 2, &settings, &options());
-    check(&leaves.session, &files[0], sample(count));
-}
-
 #[test]
 fn routes_agree() {
     embedded(sample(60));
@@ -136,11 +126,6 @@ fn files_may_have_struct_fields_that_the_column_lacks() {
     session.run(&script, &cancel, &Progress::default(), &mut |_| Ok::<(), Error>(())).unwrap();
     let found = session.query("SELECT 1 FROM t WHERE s.a = 1 AND l[1].a = 3 AND m['k'].a = 5", &cancel).unwrap();
     assert_eq!(found.batches.iter().map(RecordBatch::num_rows).sum::<usize>(), 1);
-}
-
-#[test]
-fn routes_agree_on_leaves() {
-    on_leaves(4);
 }
 
 /// All cases take about 20 CPU minutes in a debug build, so they run in parts.
@@ -175,6 +160,12 @@ fn routes_agree_for_all_types_4() {
 
 #[test]
 #[ignore = "full tier"]
-fn routes_agree_on_leaves_for_many_types() {
-    on_leaves(400);
+fn routes_agree_on_leaves() {
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::create_dir(folder.path().join("files")).unwrap();
+    let files = vec![folder.path().join("files").canonicalize().unwrap()];
+    // With this setting, leaves read even small files.
+    let settings = Settings { always_shuffle: true, ..Settings::default() };
+    let leaves = Leaves::with_files(folder.path(), &[files.clone(), files.clone()], &files, 2, &settings, &options());
+    check(&leaves.session, &files[0], sample(400));
 }

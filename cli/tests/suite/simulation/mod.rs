@@ -73,6 +73,7 @@ fn every_time_of_an_archive_has_whole_transactions_and_all_earlier_commits() {
 
 /// A commit timestamp precedes the record of its decision, so it alone does not order the resolutions.
 #[test]
+#[ignore = "full tier"]
 fn an_archive_tears_transactions_unless_resolutions_get_the_clock_of_their_decider() {
     let mut failures = (1..=SAMPLE).filter_map(|seed| run(seed, 2, Some(Archive::new(seed, false))).1);
     assert!(failures.next().unwrap().contains("the archive tore write"));
