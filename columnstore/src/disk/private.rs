@@ -20,9 +20,9 @@ pub fn private_file() -> OpenOptions {
 /// Those of the file system.
 pub fn replace_file(path: &Path, bytes: &[u8], fsync: bool) -> io::Result<()> {
     let temporary = path.with_extension("new");
-    // A leftover would keep its own permissions.
+    // A leftover has its own owner and permissions, so it is never reused.
     let _ = std::fs::remove_file(&temporary);
-    let mut file = private_file().create(true).truncate(true).open(&temporary)?;
+    let mut file = private_file().create_new(true).open(&temporary)?;
     io::Write::write_all(&mut file, bytes)?;
     if fsync {
         file.sync_all()?;

@@ -115,6 +115,26 @@ fn what_is_not_finished_leaves_nothing() {
 }
 
 #[test]
+#[cfg(unix)]
+fn a_private_file_is_not_written_into_a_leftover() {
+    use std::os::unix::fs::PermissionsExt;
+
+    // In a read-only folder, only root can remove the leftover.
+    for mode in [0o700, 0o500] {
+        let (folder, outside) = (tempfile::tempdir().unwrap(), tempfile::NamedTempFile::new().unwrap());
+        let path = folder.path().join("key.pem");
+        fs::hard_link(outside.path(), folder.path().join("key.new")).unwrap();
+        fs::set_permissions(folder.path(), fs::Permissions::from_mode(mode)).unwrap();
+        let replaced = stoa_columnstore::internal::replace_file(&path, b"secret", false);
+        fs::set_permissions(folder.path(), fs::Permissions::from_mode(0o700)).unwrap();
+        assert_eq!(fs::read(outside.path()).unwrap(), b"");
+        if mode == 0o700 || replaced.is_ok() {
+            assert_eq!(fs::read(&path).unwrap(), b"secret");
+        }
+    }
+}
+
+#[test]
 fn leftovers_of_a_crash_are_removed() {
     let folder = tempfile::tempdir().unwrap();
     let database = Database::open(folder.path(), options(64)).unwrap();
