@@ -7,26 +7,16 @@
 mod cache;
 
 use std::alloc::{GlobalAlloc, Layout};
-use std::ops::Range;
 use std::ptr::NonNull;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use cache::Class;
 use libmimalloc_sys as mi;
 
-/// mimalloc's `mi_option_purge_delay`, for which its bindings have no name.
-const PURGE_DELAY: mi::mi_option_t = 15;
 /// Milliseconds for which freed memory is kept for what comes next: to clear its pages again takes up to a fifth of the time of queries
 /// that hold much, also from one step of a long query to the next.
 const KEPT: std::ffi::c_long = 10_000;
 /// Below this memory limit of a server, kept memory would be a large part of the limit.
 const MIN_LIMIT_TO_KEEP: usize = 256 << 20;
-/// mimalloc serves these sizes from 4 MiB pages, per thread and size class, whose freed blocks stay resident.
-const POOLED_SIZES: Range<usize> = (80 << 10) + 1..(512 << 10) + 1;
-/// Below this memory limit of a server, avoiding those pages is worth the additional page faults.
-const MIN_LIMIT_TO_POOL: usize = 128 << 20;
-
-static AVOIDS_POOLS: AtomicBool = AtomicBool::new(false);
 
 struct Allocator;
 
@@ -40,10 +30,7 @@ static ALLOCATOR: Allocator = Allocator;
 pub unsafe fn configure(server_limit: Option<usize>) {
     let delay = if server_limit.is_some_and(|limit| limit < MIN_LIMIT_TO_KEEP) { 0 } else { KEPT };
     // SAFETY: by the contract.
-    unsafe { mi::mi_option_set_default(PURGE_DELAY, delay) };
-    // SAFETY: by the contract.
-    let purges_at_once = unsafe { mi::mi_option_get(PURGE_DELAY) } == 0;
-    AVOIDS_POOLS.store(purges_at_once && server_limit.is_some_and(|limit| limit < MIN_LIMIT_TO_POOL), Ordering::Relaxed);
+    unsafe { mi::mi_option_set_default(mi::mi_option_purge_delay, delay) };
 }
 
 /// Items for the other crates of Stoa. They may change in any release.
@@ -57,11 +44,6 @@ pub mod internal {
         // SAFETY: it has no preconditions, and frees only pages without live blocks.
         unsafe { mi::mi_collect(false) };
     }
-}
-
-/// The size to request. A padded block has its own page, which is purged when it is freed. Untouched padding takes no memory.
-fn padded(size: usize) -> usize {
-    if POOLED_SIZES.contains(&size) && AVOIDS_POOLS.load(Ordering::Relaxed) { POOLED_SIZES.end } else { size }
 }
 
 /// The alignment of `mi_malloc` for blocks of at least this size, as that of C's `malloc`.
@@ -80,8 +62,8 @@ unsafe impl GlobalAlloc for Allocator {
         unsafe {
             match class(size, align) {
                 Some(class) => cache::take(class).map_or_else(|| mi::mi_malloc(class.size).cast(), NonNull::as_ptr),
-                None if align <= PLAIN => mi::mi_malloc(padded(size)).cast(),
-                None => mi::mi_malloc_aligned(padded(size), align).cast(),
+                None if align <= PLAIN => mi::mi_malloc(size).cast(),
+                None => mi::mi_malloc_aligned(size, align).cast(),
             }
         }
     }
@@ -94,13 +76,6 @@ unsafe impl GlobalAlloc for Allocator {
                 Some(class) => cache::take(class)
                     .inspect(|block| block.write_bytes(0, size))
                     .map_or_else(|| mi::mi_zalloc(class.size).cast(), NonNull::as_ptr),
-                None if padded(size) > size => {
-                    let block = self.alloc(layout);
-                    if !block.is_null() {
-                        block.write_bytes(0, size);
-                    }
-                    block
-                }
                 None => mi::mi_zalloc_aligned(size, align).cast(),
             }
         }
@@ -111,10 +86,7 @@ unsafe impl GlobalAlloc for Allocator {
         // SAFETY: the caller has the block from this allocator, and a size that makes a layout. Both blocks have the bytes that are copied.
         unsafe {
             match (class(layout.size(), align), class(size, align)) {
-                // Shrinking must not leave touched bytes in the padding.
-                (None, None) if size >= layout.size() || padded(size) == size => {
-                    mi::mi_realloc_aligned(block.cast(), padded(size), align).cast()
-                }
+                (None, None) => mi::mi_realloc_aligned(block.cast(), size, align).cast(),
                 (Some(old), Some(new)) if old.size == new.size => block,
                 _ => {
                     let new = self.alloc(Layout::from_size_align_unchecked(size, align));
@@ -144,7 +116,6 @@ mod tests {
 
     #[test]
     fn blocks_that_are_used_again_are_zeroed_and_keep_their_bytes_when_resized() {
-        AVOIDS_POOLS.store(true, Ordering::Relaxed);
         for size in (1..20_000).step_by(37).chain([81_900, 100_001, 400_001, 524_200, 900_001]) {
             drop(std::hint::black_box(vec![0xffu8; size]));
             let mut bytes = std::hint::black_box(vec![0u8; size]);

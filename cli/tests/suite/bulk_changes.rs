@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use arrow::array::{ArrayRef, Int64Array, RecordBatch};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use stoa_rpc::ipc::one_chunk;
 use stoa_rpc::leaf::{LeafService, LeafTransaction, TransactionSetup};
 use stoa_rpc::{Io, LeafPool, Security};

@@ -1,7 +1,7 @@
 //! Zone maps, searches and grouping by bytes give the results of computing a collation key for every row.
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use crate::fused_aggregates::Pair;
 

@@ -1,7 +1,7 @@
 //! Compound filters on encoded data select the rows that expressions select.
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use crate::fused_aggregates::Pair;
 

@@ -11,7 +11,7 @@ use arrow::array::{
 };
 use clap::Parser;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use stoa::args::{Cli, Command, Format};
 use stoa::engine::{Engine, Setup};
 use stoa_exec::CancelToken;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow::util::display::array_value_to_string;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use stoa_columnstore::Options;
 use stoa_engine::{Embedded, Outcome, Session};
 use stoa_exec::{CancelToken, Progress, Settings};

@@ -1,7 +1,7 @@
 //! The fast paths of joins give the results of plain hash joins.
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use crate::fused_aggregates::Pair;
 

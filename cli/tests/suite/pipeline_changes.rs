@@ -1,7 +1,7 @@
 //! Pipelines that delete rows. The oracle is the same changes as one statement each.
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use crate::place::Place;
 

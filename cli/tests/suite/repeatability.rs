@@ -2,7 +2,7 @@
 
 use arrow::util::display::array_value_to_string;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use stoa::engine::{Engine, Setup};
 use stoa_engine::{Error, Outcome, Session};
 use stoa_exec::{CancelToken, Progress};

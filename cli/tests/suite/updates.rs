@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use crate::binary::stoa;
 use crate::links::LinkedCluster;

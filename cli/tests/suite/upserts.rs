@@ -1,7 +1,7 @@
 //! An upsert with repeated keys has the effect of one statement per row.
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use crate::nodes::Cluster;
 use crate::place::Place;

@@ -23,6 +23,7 @@ impl Journal {
         Journal { store, timing }
     }
 
+    #[expect(clippy::result_large_err, reason = "openraft's traits return this error")]
     async fn write(&self, write: impl FnOnce(&Store) -> Result<(), StoreError> + Send + 'static) -> Result<(), StorageError> {
         let store = self.store.clone();
         let failed = |error: String| StorageError::from(StorageIOError::write_logs(openraft::AnyError::error(error)));

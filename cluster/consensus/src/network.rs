@@ -153,6 +153,7 @@ impl Peer {
         Ok(answer)
     }
 
+    #[expect(clippy::result_large_err, reason = "openraft's traits return this error")]
     async fn call<T, E>(&self, message: Message, limit: Duration) -> Result<T, CallError<E>>
     where
         T: DeserializeOwned + Send + 'static,

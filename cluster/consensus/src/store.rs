@@ -133,7 +133,7 @@ impl Store {
         let log = transaction.open_table(LOG).map_err(redb)?;
         let bounds: (Bound<u64>, Bound<u64>) = (range.start_bound().cloned(), range.end_bound().cloned());
         let mut entries = Vec::new();
-        for row in log.range::<u64>(bounds).map_err(redb)? {
+        for row in log.range(bounds).map_err(redb)? {
             let (_, entry) = row.map_err(redb)?;
             entries.push(serde_json::from_slice(entry.value())?);
         }

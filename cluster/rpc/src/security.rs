@@ -270,6 +270,7 @@ pub fn check_certificate(certificate: &str, authority: &str, host: &str) -> Resu
     checked.map(drop).map_err(user)
 }
 
+#[expect(deprecated, reason = "ring has no post-quantum key exchange; see docs/development/dependencies.md")]
 fn provider() -> Arc<rustls::crypto::CryptoProvider> {
     Arc::new(rustls::crypto::ring::default_provider())
 }

@@ -254,7 +254,7 @@ mod tests {
             let (stream, mut other) = tokio::io::duplex(1000);
             let (reader, mut writer) = split(Counted { stream, writes: Rc::default() });
             let endless = async {
-                for number in 0.. {
+                for number in 0..usize::MAX {
                     message(&mut writer, number, 1000).await;
                 }
             };

@@ -90,12 +90,11 @@ impl CheckReport {
 
     fn look_at_segment(&mut self, table: &Table, stored: &Stored) {
         let segment = &stored.segment;
-        for ordinal in 0..table.def.columns.len() {
+        for (ordinal, column) in table.def.columns.iter().enumerate() {
             let found = look_at_column(segment, ordinal);
             // A read error of the disk takes precedence, since it explains the rest.
             if let Err(error) = segment.pin(ordinal).map(drop).and(found) {
-                let name = &table.def.columns[ordinal].name;
-                self.found(segment.path(), error, &format!("column '{name}': "));
+                self.found(segment.path(), error, &format!("column '{}': ", column.name));
             }
         }
     }

@@ -51,7 +51,7 @@ impl FoldMemory {
         let bytes = folds.iter().map(|fold| fold.peak_bytes).max()?;
         let limit = if folds.iter().all(|fold| fold.versions.is_empty()) { u64::MAX } else { options.merge_memory };
         let add = |reserved: u64| reserved.checked_add(bytes).filter(|all| *all <= limit);
-        RESERVED.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).ok()?;
+        RESERVED.try_update(Ordering::Relaxed, Ordering::Relaxed, add).ok()?;
         Some(FoldMemory(Charged::new(bytes, bytes as usize)))
     }
 }

@@ -67,8 +67,9 @@ impl Ttl {
     pub fn expired(&self, now: i64, of_instants: bool, offset: &dyn Fn(i64) -> i64) -> Vec<RangeInclusive<i64>> {
         let Some((months, micros)) = self.unit() else { return vec![] };
         let count = i64::from(self.count);
-        let at =
-            |time: i64| if months == 0 { vec![i64::MIN..=time - micros * count] } else { months_before(time, months * count) };
+        let at = |time: i64| {
+            if months == 0 { Vec::from([i64::MIN..=time - micros * count]) } else { months_before(time, months * count) }
+        };
         if of_instants && months == 0 && micros < DAY {
             return at(now);
         }

@@ -6,7 +6,7 @@ use arrow::array::{Array, ArrayRef, AsArray, Float64Array, Int64Array, StringVie
 use arrow::buffer::Buffer;
 use arrow::compute::take;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use stoa_kernels::bitpack::Affine;
 
 use super::chunks::{self, Transform};

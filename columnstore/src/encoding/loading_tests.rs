@@ -8,7 +8,7 @@ use arrow::buffer::Buffer;
 use arrow::compute::{cast, nullif};
 use arrow::datatypes::Int64Type;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::body::Body;
 use super::{Encoded, EncodedColumn, Encoding, encode_as};

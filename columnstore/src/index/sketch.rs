@@ -186,8 +186,8 @@ impl Sketch {
         let mut sketch = Sketch::default();
         match tag {
             0 if rest.len() % 8 == 0 && rest.len() / 8 <= EXACT => {
-                for hash in rest.chunks_exact(8) {
-                    sketch.insert(u64::from_le_bytes(hash.try_into().ok()?));
+                for hash in rest.as_chunks().0 {
+                    sketch.insert(u64::from_le_bytes(*hash));
                 }
             }
             1 => {

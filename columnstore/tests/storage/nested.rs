@@ -12,7 +12,7 @@ use arrow::compute::{cast, take};
 use arrow::datatypes::{DataType as Arrow, IntervalMonthDayNano};
 use arrow::util::display::{ArrayFormatter, FormatOptions};
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use stoa_columnstore::{
     CheckReport, Clock, ColumnDef, Database, Datum, EncodedColumn, Encoding, Options, Predicate, RowNames, TableDef, Verdict,
     encode, encode_as,

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, OnceLock};
 use arrow::array::{ArrayRef, Float64Array, RecordBatch};
 use arrow::datatypes::DataType;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use stoa_columnstore::internal::{ColumnCache, QueryMemory, repair_damaged, without_repair, without_waiting};
 use stoa_columnstore::{Database, Error, FileFingerprint, Integrity, Options, Reads, RepairSource, TableDef};
 use stoa_error::Failure;

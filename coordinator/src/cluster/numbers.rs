@@ -17,7 +17,7 @@ impl QueryNumbers {
         let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
         let now = since.as_micros() as u64;
         let following = |last: u64| now.max(last + 1);
-        let last = self.0.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |last| Some(following(last))).unwrap_or(0);
+        let last = self.0.try_update(Ordering::Relaxed, Ordering::Relaxed, |last| Some(following(last))).unwrap_or(0);
         // Random ones have the highest bit set.
         (node << TIME_BITS | following(last) & ((1 << TIME_BITS) - 1)) & !RANDOM
     }

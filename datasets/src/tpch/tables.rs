@@ -106,7 +106,6 @@ impl Table {
     }
 
     /// Part `part` (from 1) of `parts` of the table's rows at `scale`; the parts in order are the table.
-    #[must_use]
     pub fn generate(&self, scale: f64, part: i32, parts: i32) -> Batches {
         (self.generate)(scale, part, parts)
     }

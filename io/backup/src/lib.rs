@@ -30,6 +30,7 @@ mod remote;
 mod remove;
 mod segment_uploads;
 mod table;
+mod tls;
 mod transfer;
 mod written;
 

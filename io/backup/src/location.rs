@@ -30,8 +30,7 @@ pub(crate) fn open(place: &str, create: bool) -> Result<Opened, String> {
     let folder = match locate(place)? {
         Location::Folder(folder) => folder,
         Location::Bucket(url) => {
-            // An error means that there is one already.
-            let _ = rustls::crypto::ring::default_provider().install_default();
+            crate::tls::install_provider();
             let prefix = Path::from_url_path(url.path()).map_err(|e| e.to_string())?;
             return Ok(Opened { store: Box::new(credentials::open(&url)?), prefix, folder: None });
         }

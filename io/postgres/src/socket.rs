@@ -93,6 +93,7 @@ fn connect(settings: &Settings) -> io::Result<(TcpStream, SocketAddr)> {
 
 fn client(settings: &Settings, mode: TlsMode) -> Result<ClientConnection> {
     let invalid = |error: &dyn std::fmt::Display| Error::Invalid(format!("cannot use TLS: {error}"));
+    #[expect(deprecated, reason = "ring has no post-quantum key exchange; see docs/development/dependencies.md")]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     // As in libpq, `require` checks the certificate if an authority is given.
     let checks = mode != TlsMode::Require || settings.authority != Authority::System;

@@ -99,10 +99,8 @@ impl Level for Scalar {
 #[inline(always)]
 fn pack_bytes(flags: &[u8; 64]) -> u64 {
     let mut bits = 0;
-    for (index, eight) in flags.chunks_exact(8).enumerate() {
-        let mut word = [0; 8];
-        word.copy_from_slice(eight);
-        let gathered = u64::from_le_bytes(word).wrapping_mul(0x0102_0408_1020_4080) >> 56;
+    for (index, eight) in flags.as_chunks().0.iter().enumerate() {
+        let gathered = u64::from_le_bytes(*eight).wrapping_mul(0x0102_0408_1020_4080) >> 56;
         bits |= gathered << (8 * index);
     }
     bits

@@ -42,14 +42,11 @@ fn keys<T: Copy, K: Bits + Default>(values: &[T; 64], key: impl Fn(T) -> K) -> [
 /// Fills `mask` a word at a time; the values past the end are copies of the last one, and their bits are cleared.
 #[inline(always)]
 fn each_word<T: Copy>(values: &[T], mask: &mut [u64], word: impl Fn(&[T; 64]) -> u64) {
-    let mut chunks = values.chunks_exact(64);
+    let (chunks, rest) = values.as_chunks();
     let mut words = mask.iter_mut();
-    for (chunk, into) in chunks.by_ref().zip(words.by_ref()) {
-        if let Ok(chunk) = chunk.try_into() {
-            *into = word(chunk);
-        }
+    for (chunk, into) in chunks.iter().zip(words.by_ref()) {
+        *into = word(chunk);
     }
-    let rest = chunks.remainder();
     if let Some(last) = rest.last() {
         let mut padded = [*last; 64];
         padded[..rest.len()].copy_from_slice(rest);

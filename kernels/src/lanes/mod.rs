@@ -123,7 +123,7 @@ fn expand(isa: crate::Isa, mask: &Mask) -> Lanes<i8> {
         #[cfg(not(target_arch = "aarch64"))]
         _ => {
             let mut out = Lanes([0; BLOCK]);
-            for (out, word) in out.0.as_chunks_mut::<8>().0.chunks_exact_mut(8).zip(mask) {
+            for (out, word) in out.0.as_chunks_mut::<8>().0.as_chunks_mut::<8>().0.iter_mut().zip(mask) {
                 out.iter_mut().zip(word.to_le_bytes()).for_each(|(out, byte)| *out = EXPANDED[usize::from(byte)]);
             }
             out

@@ -7,7 +7,7 @@ use stoa_columnstore::Options;
 use stoa_engine::Embedded;
 use stoa_exec::Settings;
 use stoa_rpc::session::Cancelled;
-use stoa_rpc::{WebRequest, WebResponse, WebService as _};
+use stoa_rpc::{WebRequest, WebResponse};
 use stoa_server::Directory;
 
 use super::*;

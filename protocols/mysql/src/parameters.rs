@@ -98,7 +98,7 @@ impl Parameters {
         let nulls = from.take(self.count.div_ceil(8))?;
         if from.u8()? == 1 {
             let types = from.take(self.count * 2)?;
-            self.types = types.chunks_exact(2).map(|ty| (ty[0], ty[1] & 0x80 != 0)).collect();
+            self.types = types.as_chunks::<2>().0.iter().map(|ty| (ty[0], ty[1] & 0x80 != 0)).collect();
         }
         if self.types.len() != self.count {
             return Err(Error::Malformed("parameter types were not sent"));

@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use arrow::array::ArrayRef;
 use arrow::datatypes::{Int64Type, UInt64Type};
-use rand::Rng;
+use rand::RngExt;
 use stoa_plan::functions::HashFunction;
 
 use crate::Result;

@@ -7,7 +7,7 @@ pub(crate) mod round;
 use arrow::array::ArrayRef;
 use arrow::datatypes::{Float64Type, Int64Type};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use stoa_plan::functions::NumberFunction;
 
 use crate::Result;

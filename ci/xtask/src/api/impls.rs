@@ -24,7 +24,7 @@ impl<'a> Impls<'a> {
             scope.declare(&block.generics);
             names.mentioned.take();
             scope.ty(&block.self_ty);
-            if let Some((_, path, _)) = &block.trait_ {
+            if let Some((path, _)) = &block.trait_ {
                 scope.path(path, Namespace::Type);
             }
             if let [owner, others @ ..] = &names.mentioned.take()[..]
@@ -46,7 +46,7 @@ impl<'a> Impls<'a> {
             let (generics, target) = (scope.declare(&block.generics), scope.ty(&block.self_ty));
             let header = if target == "Self" { generics } else { format!("{generics}{target}") };
             scope.parameters.insert("Self".into(), target);
-            let Some((_, implemented, _)) = &block.trait_ else {
+            let Some((implemented, _)) = &block.trait_ else {
                 block.items.iter().for_each(|member| add_member(member, &header, &attributes, &scope, entry));
                 continue;
             };

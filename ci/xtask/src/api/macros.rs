@@ -22,7 +22,7 @@ pub fn expand(rules: &TokenStream, input: &TokenStream) -> Option<TokenStream> {
         .into_iter()
         .filter_map(|token| if let TokenTree::Group(side) = token { Some(side) } else { None })
         .collect();
-    sides.chunks_exact(2).find_map(|rule| Some(transcribe(&rule[1], &match_all(&rule[0], input.clone()).ok()?)))
+    sides.as_chunks::<2>().0.iter().find_map(|rule| Some(transcribe(&rule[1], &match_all(&rule[0], input.clone()).ok()?)))
 }
 
 fn content(group: &Group) -> Vec<TokenTree> {

@@ -121,8 +121,8 @@ impl<'a> Scope<'a> {
 
     fn default(&self, parameter: &GenericParam) -> Option<String> {
         match parameter {
-            GenericParam::Type(ty) => ty.default.as_ref().map(|ty| self.ty(ty)),
-            GenericParam::Const(constant) => constant.default.as_ref().map(|value| self.value(value)),
+            GenericParam::Type(ty) => ty.default.as_ref().map(|(_, ty)| self.ty(ty)),
+            GenericParam::Const(constant) => constant.default.as_ref().map(|(_, value)| self.value(value)),
             GenericParam::Lifetime(_) => None,
         }
     }
@@ -131,11 +131,19 @@ impl<'a> Scope<'a> {
         let mut scope = self.clone();
         let generics = scope.declare(&signature.generics);
         let inputs = signature.inputs.iter().map(|input| match input {
-            FnArg::Receiver(receiver) => scope.ty(&receiver.ty).replace("Self", "self"),
+            FnArg::Receiver(receiver) => scope.receiver(receiver).replace("Self", "self"),
             FnArg::Typed(parameter) => scope.ty(&parameter.ty),
         });
-        let qualifiers = text(&signature.asyncness) + &text(&signature.unsafety) + &text(&signature.abi);
+        let qualifiers = text(&signature.asyncness) + &text(&signature.safety) + &text(&signature.abi);
         format!("{qualifiers}{generics}{}", scope.call(inputs, &signature.output))
+    }
+
+    fn receiver(&self, receiver: &syn::Receiver) -> String {
+        match &receiver.kind {
+            syn::ReceiverKind::Reference(_, lifetime, mutability) => self.ty(&syn::parse_quote!(&#lifetime #mutability Self)),
+            syn::ReceiverKind::Typed(_, ty) => self.ty(ty),
+            _ => self.ty(&syn::parse_quote!(Self)),
+        }
     }
 
     fn call(&self, inputs: impl Iterator<Item = String>, output: &ReturnType) -> String {
@@ -146,19 +154,17 @@ impl<'a> Scope<'a> {
     pub fn ty(&self, ty: &Type) -> String {
         match ty {
             Type::Array(array) => format!("[{};{}]", self.ty(&array.elem), self.value(&array.len)),
-            Type::BareFn(function) => {
+            Type::FnPtr(function) => {
                 let call = self.call(function.inputs.iter().map(|input| self.ty(&input.ty)), &function.output);
                 format!("{}{}fn{call}", text(&function.unsafety), text(&function.abi))
             }
             Type::ImplTrait(ty) => format!("impl {}", self.bounds(&ty.bounds)),
             Type::Paren(inner) => self.ty(&inner.elem),
-            Type::Path(syn::TypePath { qself: Some(of), path }) => {
+            Type::Path(syn::TypePath { qself: Some(of), path, .. }) => {
                 format!("<{}>{}", self.ty(&of.ty), self.path(path, Namespace::Type))
             }
             Type::Path(ty) => self.path(&ty.path, Namespace::Type),
-            Type::Ptr(pointer) => {
-                format!("*{}{} {}", text(&pointer.const_token), text(&pointer.mutability), self.ty(&pointer.elem))
-            }
+            Type::Ptr(pointer) => format!("*{} {}", text(&pointer.mutability), self.ty(&pointer.elem)),
             Type::Reference(to) => {
                 let qualifiers = [self.word(&to.lifetime), text(&to.mutability)].map(|word| enclose("", &word, " "));
                 format!("&{}{}", qualifiers.concat(), self.ty(&to.elem))
@@ -176,7 +182,7 @@ impl<'a> Scope<'a> {
 
     fn bound(&self, bound: &TypeParamBound) -> String {
         match bound {
-            TypeParamBound::Trait(bound) => text(&bound.modifier) + &self.path(&bound.path, Namespace::Type),
+            TypeParamBound::Trait(bound) => text(&bound.maybe) + &self.path(&bound.path, Namespace::Type),
             TypeParamBound::PreciseCapture(used) => format!("use<{}>", join(used.params.iter().map(|name| self.word(name)), ",")),
             other => self.word(other),
         }
@@ -237,7 +243,9 @@ impl<'a> Scope<'a> {
         match arguments {
             PathArguments::None => Vec::new(),
             PathArguments::AngleBracketed(list) => list.args.iter().map(render).collect(),
-            PathArguments::Parenthesized(call) => vec![self.call(call.inputs.iter().map(|ty| self.ty(ty)), &call.output)],
+            PathArguments::Parenthesized(call) => {
+                vec![self.call(call.inputs.iter().map(|input| self.ty(&input.ty)), &call.output)]
+            }
         }
     }
 

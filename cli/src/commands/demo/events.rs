@@ -6,7 +6,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use arrow::temporal_conversions::timestamp_ms_to_datetime;
-use rand::Rng;
+use rand::RngExt;
 use serde_json::json;
 
 use crate::{Error, Result};

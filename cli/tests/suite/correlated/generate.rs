@@ -1,6 +1,6 @@
 //! Random queries whose subqueries read the queries around them.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 
 use super::query::{Aggregate, COLUMNS, Compare, Condition, Join, Query, Rows, Scalar, Select, SetOperator, TABLES};

@@ -13,7 +13,7 @@ use std::path::Path;
 use arrow::array::ArrayRef;
 use arrow::util::display::array_value_to_string;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use stoa::engine::{Engine, Outcome, Setup};
 use stoa_exec::CancelToken;
 

@@ -1,7 +1,7 @@
 //! Random ALTER TABLE and DML against a model. A statement with a failing clause changes nothing.
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::{embedded_and_on_leaves, ok, run, table_names};
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use stoa_engine::{Error, Session};
 use stoa_exec::{CancelToken, Progress};
 use stoa_testing::wait_until;

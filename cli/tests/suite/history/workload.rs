@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use stoa_testing::{let_time_pass, wait_until};
 
 use super::checker::{Anomaly, Key, Model, Operation, Outcome, Transaction, check};

@@ -1,7 +1,7 @@
 //! Changing the rows of other tenants changes nothing that a tenant can see.
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::{Session, Site, on_cluster, on_directory};
 

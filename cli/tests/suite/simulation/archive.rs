@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use stoa_backup::Place;
 use stoa_backup::internal::{
     Anchor, ClockSteps, Cut, Demand, Head, Layout, LogCut, Point, Round, SchemaHistory, SchemaItem, Source, Writer,

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use rand::Rng;
+use rand::RngExt;
 use stoa_catalog::{Catalog, NodeId};
 use stoa_columnstore::{Clock, Database};
 use stoa_rpc::leaf::Freshness;

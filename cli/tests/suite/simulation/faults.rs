@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use rand::Rng;
+use rand::RngExt;
 use stoa_catalog::{Job, NodeId};
 
 use super::events::Event;

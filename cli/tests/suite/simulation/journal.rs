@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use stoa_columnstore::disk::Disk;
 use stoa_columnstore::internal::Journal;
 use stoa_columnstore::{Database, Options, Result};

@@ -1,6 +1,6 @@
 //! The phases of a run. After each one the cluster must regain full redundancy, with every acknowledged write in all copies.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::SliceRandom;
 use stoa_catalog::{Job, NodeId};
 use stoa_columnstore::CheckedSegments;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use arrow::datatypes::DataType;
-use rand::Rng;
+use rand::RngExt;
 use stoa_catalog::{Command, Job, NodeId, SplitChange, SplitPlan};
 use stoa_columnstore::{Database, Datum, Fence, Position, Splitter, partition_of, value_hash};
 use stoa_rpc::replication::{Orders, SplitStep};

@@ -1,6 +1,6 @@
 //! The phases of a run with `REDUNDANCY 3`: the loss of two leaves, and changes of redundancy during faults.
 
-use rand::Rng;
+use rand::RngExt;
 use stoa_catalog::{Command, Job, NodeId};
 
 use super::leaf::Stored;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use rand::rngs::SmallRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use stoa_catalog::placement::PlacementKind;
 use stoa_catalog::{Catalog, Command, FeatureLevel, NodeId, Partition};
 use stoa_columnstore::Clock;

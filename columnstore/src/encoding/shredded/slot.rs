@@ -389,7 +389,7 @@ impl JsonSlot {
 fn deposit(mut bits: u64, mut positions: u64) -> u64 {
     let mut result = 0;
     while bits != 0 && positions != 0 {
-        result |= positions & positions.wrapping_neg() & (bits & 1).wrapping_neg();
+        result |= positions.isolate_lowest_one() & (bits & 1).wrapping_neg();
         (bits, positions) = (bits >> 1, positions & (positions - 1));
     }
     result

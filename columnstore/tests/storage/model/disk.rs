@@ -13,7 +13,7 @@ use std::sync::Arc;
 use arrow::buffer::{Buffer, MutableBuffer};
 use parking_lot::Mutex;
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use stoa_columnstore::disk::{Disk, DiskFile};
 
 /// What is written or lost as one. Small, so that records and segments have many.

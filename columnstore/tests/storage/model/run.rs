@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use stoa_columnstore::{ColumnDef, Database, Durability, Error, Options, Result, Table};
 use stoa_testing::wait_until;
 

@@ -7,7 +7,7 @@ use arrow::array::{
     Array, ArrayRef, AsArray, Int64Array, ListBuilder, RecordBatch, StringViewArray, StringViewBuilder, StructArray,
 };
 use arrow::datatypes::{DataType, Field, Int64Type};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use stoa_columnstore::{BitmapIndex, ColumnDef, Result, Table, TableDef, UniqueKey};
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, Int64Array};
 use arrow::datatypes::DataType;
-use rand::Rng;
+use rand::RngExt;
 use stoa_columnstore::internal::{Replaced, segment_of_address};
 use stoa_columnstore::{AlterTable, BitmapIndex, ColumnDef, RowNames, TableWriter, Transaction};
 

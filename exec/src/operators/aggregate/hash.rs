@@ -48,13 +48,13 @@ pub(super) fn fold(a: u64, b: u64) -> u64 {
 /// Hash of bytes, eight at a time. Sketches that nodes of two versions merge are made of it, so that it does not change.
 fn hash_bytes(bytes: &[u8]) -> u64 {
     let mut hash = hash_u64(bytes.len() as u64);
-    let mut chunks = bytes.chunks_exact(8);
-    for chunk in &mut chunks {
-        hash = combine(hash, u64::from_le_bytes(chunk.try_into().unwrap_or_default()));
+    let (chunks, rest) = bytes.as_chunks();
+    for chunk in chunks {
+        hash = combine(hash, u64::from_le_bytes(*chunk));
     }
     let last = match bytes.last_chunk() {
         // No loop whose length the processor would have to guess.
-        Some(eight) => u64::from_le_bytes(*eight) >> 8 >> (56 - 8 * chunks.remainder().len()),
+        Some(eight) => u64::from_le_bytes(*eight) >> 8 >> (56 - 8 * rest.len()),
         None => bytes.iter().rev().fold(0, |last, byte| last << 8 | u64::from(*byte)),
     };
     combine(hash, last)

@@ -162,7 +162,7 @@ impl Ranked {
         let mut node = self.ranks[row] as usize;
         while node < self.tree.len() {
             self.tree[node] = self.tree[node].wrapping_add(change);
-            node += node & node.wrapping_neg();
+            node += node.isolate_lowest_one();
         }
     }
 

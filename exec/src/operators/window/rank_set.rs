@@ -36,7 +36,7 @@ impl RankSet {
         let mut node = word + 1;
         while node < self.counts.len() {
             self.counts[node] = self.counts[node].wrapping_add_signed(change);
-            node += node & node.wrapping_neg();
+            node += node.isolate_lowest_one();
         }
         let run = self.runs.partition_point(|run| run.end <= rank);
         if self.runs.get(run).is_some_and(|run| run.contains(&rank)) {

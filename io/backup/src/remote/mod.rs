@@ -150,8 +150,7 @@ fn is_web(url: &Url) -> bool {
 }
 
 fn parse(address: &str) -> io::Result<Url> {
-    // An error means that there is one already.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    crate::tls::install_provider();
     let url = Url::parse(address).map_err(io::Error::other)?;
     if url.fragment().is_some() || (url.query().is_some() && !is_web(&url)) {
         return Err(io::Error::other("escape ? and # in a URL as %3F and %23"));

@@ -15,8 +15,7 @@ pub(super) fn shared() -> reqwest::Result<&'static Client> {
     if let Some(client) = CLIENT.get() {
         return Ok(client);
     }
-    // An error means that a provider is already installed.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    crate::tls::install_provider();
     let client = Client::builder()
         .user_agent(concat!("stoa/", env!("CARGO_PKG_VERSION")))
         .connect_timeout(CONNECT_TIMEOUT)

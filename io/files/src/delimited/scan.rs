@@ -308,7 +308,7 @@ impl<'a, const CUSTOM: bool> Scan<'a, CUSTOM> {
 /// The number of line feeds in a text that is short, and seldom has any.
 #[inline]
 pub(crate) fn line_breaks(text: &[u8]) -> u64 {
-    let first = bytes::find(text, |chunk| bytes::equal(chunk, [b'\n']));
+    let first = bytes::find(text, |chunk| bytes::equal(chunk, *b"\n"));
     first.map_or(0, |at| memchr::memchr_iter(b'\n', &text[at..]).count() as u64)
 }
 

@@ -314,7 +314,7 @@ impl<'a> Scan<'a> {
         let (mut at, mut kind) = (start, Shape::Text);
         loop {
             let rest = self.text.get(at..).unwrap_or_default();
-            let Some(found) = bytes::find(rest, |chunk| bytes::equal(chunk, [b'"', b'\\'])) else { return Err(Stop::End) };
+            let Some(found) = bytes::find(rest, |chunk| bytes::equal(chunk, *b"\"\\")) else { return Err(Stop::End) };
             let found = at + found;
             if self.text[found] == b'"' {
                 return Ok(Value { start, end: found, kind });

@@ -152,7 +152,7 @@ pub(crate) fn bytes(text: &[u8], out: &mut Vec<u8>) -> Option<()> {
     if !digits.len().is_multiple_of(2) {
         return None;
     }
-    for pair in digits.chunks_exact(2) {
+    for pair in digits.as_chunks::<2>().0 {
         out.push(digit(pair[0])? << 4 | digit(pair[1])?);
     }
     Some(())

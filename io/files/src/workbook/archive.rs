@@ -23,8 +23,8 @@ impl Archive {
     }
 
     /// The first name that ends so.
-    pub fn find(&self, end: &str) -> Option<&str> {
-        self.zip.file_names().find(|name| name.ends_with(end))
+    pub fn find(&self, end: &str) -> Option<String> {
+        self.zip.file_names().flatten().find(|name| name.ends_with(end)).map(String::from)
     }
 
     /// Parses a part of at most `limit` bytes; `None` if it does not exist.
@@ -34,7 +34,8 @@ impl Archive {
         limit: u64,
         parse: impl FnOnce(&mut dyn BufRead) -> Result<T, String>,
     ) -> Result<Option<T>, String> {
-        let Some(index) = self.zip.file_names().position(|part| part.eq_ignore_ascii_case(name)) else { return Ok(None) };
+        let found = self.zip.file_names().position(|part| part.is_ok_and(|part| part.eq_ignore_ascii_case(name)));
+        let Some(index) = found else { return Ok(None) };
         let part = self.zip.by_index(index).map_err(|error| format!("archive entry '{name}' is damaged: {error}"))?;
         let (size, limit) = (part.size(), limit.min(self.budget));
         if size > limit {

@@ -41,13 +41,13 @@ pub(super) fn styles(xml: &mut dyn BufRead) -> Result<Vec<Shown>, String> {
     walk(xml, |step| {
         match step {
             Step::Begin(tag) => {
-                let number = || attribute(tag, b"numFmtId").and_then(|id| id.parse::<u32>().ok()).unwrap_or(0);
+                let number = || attribute(tag, "numFmtId").and_then(|id| id.parse::<u32>().ok()).unwrap_or(0);
                 match tag.local_name().as_ref() {
-                    b"numFmt" => {
-                        own.entry(number()).or_insert(shown(&attribute(tag, b"formatCode").unwrap_or_default()));
+                    "numFmt" => {
+                        own.entry(number()).or_insert(shown(&attribute(tag, "formatCode").unwrap_or_default()));
                     }
-                    b"cellXfs" => of_cells = true,
-                    b"xf" if of_cells => {
+                    "cellXfs" => of_cells = true,
+                    "xf" if of_cells => {
                         let id = number();
                         let usual = match id {
                             14..=22 | 27..=36 | 45 | 47 | 50..=58 => Shown::Time,
@@ -59,7 +59,7 @@ pub(super) fn styles(xml: &mut dyn BufRead) -> Result<Vec<Shown>, String> {
                     _ => {}
                 }
             }
-            Step::End(b"cellXfs") => of_cells = false,
+            Step::End("cellXfs") => of_cells = false,
             _ => {}
         }
         Ok(())

@@ -50,21 +50,21 @@ impl Grid {
         walk(xml, |step| {
             value.step(&step)?;
             match step {
-                Step::Begin(tag) if tag.local_name().as_ref() == b"row" => {
-                    let number = row_number(attribute(tag, b"r").as_deref(), row.number)?;
+                Step::Begin(tag) if tag.local_name().as_ref() == "row" => {
+                    let number = row_number(attribute(tag, "r").as_deref(), row.number)?;
                     (row, column) = (Row { number, ..Row::default() }, 0);
                 }
-                Step::Begin(tag) if tag.local_name().as_ref() == b"c" => {
-                    column = attribute(tag, b"r").and_then(|place| column_of(&place)).unwrap_or(column + 1);
-                    kind = attribute(tag, b"t").unwrap_or_default();
-                    style = attribute(tag, b"s").and_then(|at| at.parse().ok()).unwrap_or(0);
+                Step::Begin(tag) if tag.local_name().as_ref() == "c" => {
+                    column = attribute(tag, "r").and_then(|place| column_of(&place)).unwrap_or(column + 1);
+                    kind = attribute(tag, "t").unwrap_or_default();
+                    style = attribute(tag, "s").and_then(|at| at.parse().ok()).unwrap_or(0);
                 }
-                Step::End(b"c") if !value.text.is_empty() => {
+                Step::End("c") if !value.text.is_empty() => {
                     let text = field(&value.text, &kind, style, shared).map_err(|what| format!("row {}: {what}", row.number))?;
                     row.push(column, &text)?;
                     grid.values += 1;
                 }
-                Step::End(b"row") if row.last > 0 => grid.push(&row).map_err(|error| error.to_string())?,
+                Step::End("row") if row.last > 0 => grid.push(&row).map_err(|error| error.to_string())?,
                 _ => {}
             }
             Ok(())

@@ -68,7 +68,7 @@ fn spool() -> SpooledTempFile {
 
 /// The name of a sheet and its cells.
 fn sheet(mut archive: Archive, wanted: Option<&str>) -> std::result::Result<(String, Grid), String> {
-    let book = archive.find("workbook.xml").ok_or(NO_WORKBOOK)?.to_owned();
+    let book = archive.find("workbook.xml").ok_or(NO_WORKBOOK)?;
     let (folder, file) = book.rsplit_once('/').unwrap_or(("", &book));
     let links =
         archive.parse(&format!("{folder}/_rels/{file}.rels"), MAX_METADATA, |xml| links(xml, folder))?.unwrap_or_default();
@@ -107,8 +107,7 @@ fn links(xml: &mut dyn BufRead, folder: &str) -> std::result::Result<Vec<Link>, 
     let mut links = vec![];
     walk(xml, |step| {
         if let Step::Begin(tag) = step
-            && let (Some(id), Some(kind), Some(target)) =
-                (attribute(tag, b"Id"), attribute(tag, b"Type"), attribute(tag, b"Target"))
+            && let (Some(id), Some(kind), Some(target)) = (attribute(tag, "Id"), attribute(tag, "Type"), attribute(tag, "Target"))
         {
             let path = target.strip_prefix('/').map_or_else(|| format!("{folder}/{target}"), str::to_owned);
             links.push(Link { id, kind: kind.rsplit('/').next().unwrap_or_default().to_owned(), path });
@@ -124,11 +123,11 @@ fn sheets(xml: &mut dyn BufRead, shared: &mut Shared) -> std::result::Result<Vec
     walk(xml, |step| {
         let Step::Begin(tag) = step else { return Ok(()) };
         match tag.local_name().as_ref() {
-            b"workbookPr" => shared.from_1904 = matches!(attribute(tag, b"date1904").as_deref(), Some("1" | "true")),
-            b"sheet" => sheets.push(Sheet {
-                name: attribute(tag, b"name").unwrap_or_default(),
-                hidden: attribute(tag, b"state").is_some_and(|state| state != "visible"),
-                link: attribute(tag, b"id").unwrap_or_default(),
+            "workbookPr" => shared.from_1904 = matches!(attribute(tag, "date1904").as_deref(), Some("1" | "true")),
+            "sheet" => sheets.push(Sheet {
+                name: attribute(tag, "name").unwrap_or_default(),
+                hidden: attribute(tag, "state").is_some_and(|state| state != "visible"),
+                link: attribute(tag, "id").unwrap_or_default(),
             }),
             _ => {}
         }

@@ -21,22 +21,22 @@ impl Value {
     pub fn step(&mut self, step: &Step<'_>) -> Result<(), String> {
         match step {
             Step::Begin(tag) => match tag.local_name().as_ref() {
-                b"c" | b"si" => {
+                "c" | "si" => {
                     self.text.clear();
                     self.run = None;
                 }
-                b"t" | b"v" if !self.phonetic => self.run = Some(self.text.len()),
-                b"rPh" => self.phonetic = true,
+                "t" | "v" if !self.phonetic => self.run = Some(self.text.len()),
+                "rPh" => self.phonetic = true,
                 _ => {}
             },
             Step::Text(text) if self.run.is_some() => self.text.push_str(text),
-            Step::End(b"t" | b"v") => {
+            Step::End("t" | "v") => {
                 if let Some(start) = self.run.take().filter(|start| self.text[*start..].contains("_x")) {
                     let run = unescape(&self.text[start..]);
                     self.text.replace_range(start.., &run);
                 }
             }
-            Step::End(b"rPh") => self.phonetic = false,
+            Step::End("rPh") => self.phonetic = false,
             _ => {}
         }
         if self.text.len() > MAX_NODE { Err(format!("a cell exceeds the limit of {MAX_NODE} bytes")) } else { Ok(()) }
@@ -68,7 +68,7 @@ pub(super) struct SharedStrings {
 impl SharedStrings {
     pub fn parse(xml: &mut dyn BufRead) -> Result<SharedStrings, String> {
         let (mut strings, mut value) = (SharedStrings::default(), Value::default());
-        walk(xml, |step| if matches!(step, Step::End(b"si")) { strings.push(&value.text) } else { value.step(&step) })?;
+        walk(xml, |step| if matches!(step, Step::End("si")) { strings.push(&value.text) } else { value.step(&step) })?;
         Ok(strings)
     }
 

@@ -16,7 +16,7 @@ const MAX_DEPTH: usize = 64;
 pub(super) enum Step<'a> {
     Begin(&'a BytesStart<'a>),
     Text(&'a str),
-    End(&'a [u8]),
+    End(&'a str),
 }
 
 /// Hands all steps to `each`, until it fails.
@@ -40,10 +40,10 @@ pub(super) fn walk(xml: &mut dyn BufRead, mut each: impl FnMut(Step<'_>) -> Resu
                 depth = depth.saturating_sub(1);
                 each(Step::End(tag.local_name().as_ref()))?;
             }
-            Event::Text(text) => each(Step::Text(&text.xml10_content().map_err(|error| error.to_string())?))?,
-            Event::CData(text) => each(Step::Text(&text.xml10_content().map_err(|error| error.to_string())?))?,
+            Event::Text(text) => each(Step::Text(&text.xml10_content()))?,
+            Event::CData(text) => each(Step::Text(&text.xml10_content()))?,
             Event::GeneralRef(name) => {
-                let reference = format!("&{};", name.decode().map_err(|error| error.to_string())?);
+                let reference = format!("&{};", &*name);
                 each(Step::Text(&unescape(&reference).map_err(|error| error.to_string())?))?;
             }
             Event::Eof if depth > 0 => return Err("the XML is truncated".into()),
@@ -54,10 +54,9 @@ pub(super) fn walk(xml: &mut dyn BufRead, mut each: impl FnMut(Step<'_>) -> Resu
 }
 
 /// The value of an attribute as it is written.
-pub(super) fn attribute(tag: &BytesStart<'_>, name: &[u8]) -> Option<String> {
+pub(super) fn attribute(tag: &BytesStart<'_>, name: &str) -> Option<String> {
     let mut attributes = tag.attributes();
     attributes.with_checks(false);
     let found = attributes.flatten().find(|attribute| attribute.key.local_name().as_ref() == name)?;
-    let text = String::from_utf8_lossy(&found.value).into_owned();
-    Some(unescape(&text).map(Cow::into_owned).unwrap_or(text))
+    Some(unescape(&found.value).map_or_else(|_| found.value.to_string(), Cow::into_owned))
 }

@@ -69,7 +69,7 @@ impl Form {
         match self {
             Form::Plain => text.append_to(out),
             Form::Float if text.bytes.last().is_some_and(u8::is_ascii_digit) => text.append_to(out),
-            _ if text.has_any(|chunk| bytes::below(chunk, b' ') | bytes::equal(chunk, [b'"', b'\\'])) => {
+            _ if text.has_any(|chunk| bytes::below(chunk, b' ') | bytes::equal(chunk, *b"\"\\")) => {
                 serde_json::to_writer(out, simdutf8::basic::from_utf8(text.bytes).map_err(io::Error::other)?)?;
             }
             _ => {

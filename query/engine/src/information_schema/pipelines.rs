@@ -274,7 +274,7 @@ fn error_row(found: &Visible, error: state::ErrorRow, shows_records: bool) -> Ro
     row.extend(origin(error.origin));
     row.push(error.column.map_or(Value::Null, text));
     row.push(text(if shows_records { error.message.as_str() } else { HIDDEN }));
-    let record = Some(error.record).filter(|_| shows_records && has_record);
+    let record = (shows_records && has_record).then_some(error.record);
     row.push(record.as_ref().map_or(Value::Null, |bytes| text(String::from_utf8_lossy(bytes))));
     row.push(record.map_or(Value::Null, Value::Bytes));
     row

@@ -61,7 +61,7 @@ pub(crate) fn unique_number() -> u64 {
     static LAST: AtomicU64 = AtomicU64::new(0);
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default().as_nanos() as u64;
     let next = |last: u64| Some(now.max(last + 1));
-    let last = LAST.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).unwrap_or(0);
+    let last = LAST.try_update(Ordering::Relaxed, Ordering::Relaxed, next).unwrap_or(0);
     now.max(last + 1)
 }
 

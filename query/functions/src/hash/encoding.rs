@@ -44,7 +44,7 @@ fn read_hex(text: &[u8], out: &mut Vec<u8>) -> bool {
     if !text.len().is_multiple_of(2) {
         return false;
     }
-    for pair in text.chunks_exact(2) {
+    for pair in text.as_chunks::<2>().0 {
         let (Some(high), Some(low)) = (digit(pair[0]), digit(pair[1])) else { return false };
         out.push(high << 4 | low);
     }

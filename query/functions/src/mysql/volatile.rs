@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use arrow::array::ArrayRef;
 use arrow::datatypes::{Float64Type, Int64Type};
-use rand::Rng;
+use rand::RngExt;
 
 use crate::arguments::Arguments;
 use crate::{Result, budget, overflow, refused};

@@ -107,7 +107,7 @@ fn lists_of_nothing_are_refused() {
     let query = message.init_root::<wire::query::Builder<'_>>();
     query.init_root().init_union().init_inputs(1);
     let bytes = serialize::write_message_to_words(&message);
-    let list = bytes.chunks_exact(8).rposition(|w| w[0] & 3 == 1 && w[4] & 7 == 7).unwrap();
+    let list = bytes.as_chunks::<8>().0.iter().rposition(|w| w[0] & 3 == 1 && w[4] & 7 == 7).unwrap();
     for size in [0u64, 7] {
         let mut bytes = bytes.clone();
         let pointer = 1 | (size << 32) | (((1u64 << 28) - 1) << 35);

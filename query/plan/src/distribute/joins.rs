@@ -276,7 +276,7 @@ fn shuffle_keys(shape: &Shape<'_>, left: &Place, right: &Place) -> Option<Shuffl
     }
     let columns = |(l, r): &(Expr, Expr)| {
         let same = l.data_type() == r.data_type() && can_route(l.data_type());
-        Some((l.as_column()?, r.as_column()?, l.data_type())).filter(|_| same)
+        same.then_some((l.as_column()?, r.as_column()?, l.data_type()))
     };
     let pairs: Vec<(ColumnId, ColumnId, DataType)> = shape.on.iter().filter_map(columns).collect();
     let in_order = |key: &Vec<HashKey>, is: &dyn Fn(&(ColumnId, ColumnId, DataType)) -> ColumnId| {

@@ -343,9 +343,9 @@ fn close_needs(region: &mut Region) {
         }
         let mut needs = if region.items[at].needs == 0 { first } else { region.items[at].needs };
         // Dependents come after the items to their left, so that theirs are complete.
-        for before in 0..at {
+        for (before, item) in region.items[..at].iter().enumerate() {
             if needs & bit(before) != 0 {
-                needs |= region.items[before].needs;
+                needs |= item.needs;
             }
         }
         region.items[at].needs = needs;

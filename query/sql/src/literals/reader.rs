@@ -79,7 +79,7 @@ impl<'a> Literals<'a> {
         }
         let ignores = reader.takes_word("IGNORE");
         reader.takes_word("INTO").then_some(())?;
-        let mut table = Some(reader.name()?).filter(|_| !ignores);
+        let mut table = (!ignores).then_some(reader.name()?);
         if reader.takes(b'.') {
             reader.name()?;
             table = None;

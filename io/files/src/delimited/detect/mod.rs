@@ -13,7 +13,7 @@ use crate::{Options, Table};
 /// Bytes that are split in every way.
 const SAMPLE: usize = 96 * 1024;
 /// Delimiters that are looked for.
-const DELIMITERS: [u8; 8] = [b',', b';', b'\t', b'|', b'\x01', b'\x1f', b'^', b'~'];
+const DELIMITERS: [u8; 8] = *b",;\t|\x01\x1f^~";
 /// Rows whose fields are looked at.
 const LOOKED_AT: usize = 200;
 /// Different numbers of fields that are compared.

@@ -42,7 +42,7 @@ impl Dialect {
 
     fn splitter<'a>(&'a self, text: &'a [u8], is_last: bool) -> Splitter<'a> {
         let Dialect { full, plain, .. } = self;
-        let mut special = full.escape.into_iter().chain([b'\\']).chain(full.keep_cr.then_some(b'\r'));
+        let mut special = full.escape.into_iter().chain(*b"\\").chain(full.keep_cr.then_some(b'\r'));
         let has_marker = |null: &Vec<u8>| null.first().is_some_and(|first| *first != b'\\') && memmem::find(text, null).is_some();
         let needs_full = special.any(|byte| memchr(byte, text).is_some()) || full.nulls.iter().any(has_marker);
         Splitter::new(text, is_last, if needs_full { full } else { plain })
