@@ -65,7 +65,7 @@ class Report:
     loads: list[Load]
 
     @staticmethod
-    def from_json(text: str) -> "Report":
+    def from_json(text: str) -> Report:
         saved = json.loads(text)
         return Report(saved["setup"], saved["caption"], [Timing(**each) for each in saved["timings"]], [Load(**each) for each in saved["loads"]])
 

@@ -66,8 +66,8 @@ drivers=(PyMySQL==1.2.4 cryptography adbc-driver-flightsql==1.13.0 adbc-driver-m
 install_format() { cargo fmt --version >/dev/null 2>&1 || rustup component add rustfmt; }
 install_lints() { { cargo clippy --version >/dev/null 2>&1 || rustup component add clippy; } && have_kafka_tools; }
 install_minimal_lints() { install_lints; }
-install_python_lints() { pip_install "$tools/lints" ruff==0.17.8 mypy==2.5.0 pytest==9.2.0; }
-install_js_lints() { npm_install "$tools/eslint" eslint@9.39.1 @eslint/js@9.39.1 globals@17.15.1; }
+install_python_lints() { pip_install "$tools/lints" ruff==0.17.9 mypy==2.5.0 pytest==9.2.0; }
+install_js_lints() { npm_install "$tools/eslint" eslint@10.17.0 @eslint/js@10.0.1 globals@17.16.0; }
 install_workflows() { [ -x "$tools/workflows/bin/actionlint" ] || conda_install "$tools/workflows" actionlint=1.7.12 shellcheck=0.11.0; }
 install_generated() { have capnp capnproto; }
 install_valgrind() { have valgrind valgrind; }
@@ -76,9 +76,9 @@ install_flight() { pip_install "$tools/main" "${drivers[@]}"; }
 install_statements() { install_flight; }
 install_console() { have chromium chromium && pip_install "$tools/main" playwright==1.66.1; }
 install_dashboard() { unpack prometheus && install_flight; }
-install_wheel() { pip_install "$tools/main" maturin==1.16.0; }
+install_wheel() { pip_install "$tools/main" maturin==1.17.3; }
 install_python() { pip_install "$tools/user" pytest==9.2.0 pandas polars pyarrow matplotlib; }
-install_packages() { have dpkg-shlibdeps dpkg-dev && pip_install "$tools/main" maturin==1.16.0 PyYAML==6.0.5 "${drivers[@]}"; }
+install_packages() { have dpkg-shlibdeps dpkg-dev && pip_install "$tools/main" maturin==1.17.3 PyYAML==6.0.5 "${drivers[@]}"; }
 install_kubernetes() { have curl curl && pip_install "$tools/main" PyYAML==6.0.5 kubernetes-validate==1.37.0; }
 install_plans() { pip_install "$tools/main" "${drivers[@]}" duckdb==1.4.4 duckdb-ext-tpcds; }
 install_views() { pip_install "$tools/views" pytest==9.2.0 PyMySQL==1.2.4 cryptography duckdb==2.0.1; }
@@ -97,7 +97,7 @@ install_deny() {
 
 have_seaweedfs() { [ -x "$tools/seaweedfs/bin/weed" ] || conda_install "$tools/seaweedfs" seaweedfs=4.18; }
 
-install_archive() { have_seaweedfs && pip_install "$tools/archive" pytest==9.2.0 PyMySQL==1.2.4 cryptography boto3==1.45.11; }
+install_archive() { have_seaweedfs && pip_install "$tools/archive" pytest==9.2.0 PyMySQL==1.2.4 cryptography boto3==1.45.15; }
 
 install_mirror() {
     have_postgresql && have openssl openssl &&
@@ -107,7 +107,7 @@ install_mirror() {
 
 install_lake() {
     have_seaweedfs && have javac default-jdk-headless && have mvn maven &&
-        pip_install "$tools/lake" pytest==9.2.0 PyMySQL==1.2.4 cryptography boto3==1.45.11 pyarrow==27.0.0 'pyiceberg[sql-sqlite]==0.12.0' \
+        pip_install "$tools/lake" pytest==9.2.0 PyMySQL==1.2.4 cryptography boto3==1.45.15 pyarrow==27.0.0 'pyiceberg[sql-sqlite]==0.12.0' \
             pyiceberg-core==0.10.1 deltalake==1.8.0 fastavro==1.16.0 pyspark==4.1.4 &&
         PYTHONPATH=ci/pipelines/tests "$tools/lake/bin/python" -B ci/lake/tests/spark.py
 }
@@ -115,44 +115,38 @@ install_lake() {
 install_pipelines() {
     have_kafka_tools && have openssl openssl && have_seaweedfs &&
         have javac default-jdk-headless && have mvn maven && have_postgresql &&
-        pip_install "$tools/pipelines" pytest==9.2.0 PyMySQL==1.2.4 cryptography pyarrow boto3==1.45.11 'confluent-kafka[avro,schemaregistry]==2.16.2' &&
+        pip_install "$tools/pipelines" pytest==9.2.0 PyMySQL==1.2.4 cryptography pyarrow boto3==1.45.15 'confluent-kafka[avro,schemaregistry]==2.16.2' &&
         "$tools/pipelines/bin/python" -B ci/pipelines/tests/apache_kafka.py &&
         "$tools/pipelines/bin/python" -B ci/pipelines/tests/debezium.py
 }
 
 install_soak() {
     have_kafka_tools && have_seaweedfs && have javac default-jdk-headless && have mvn maven && have_postgresql &&
-        pip_install "$tools/soak" pytest==9.2.0 PyMySQL==1.2.4 cryptography boto3==1.45.11 confluent-kafka==2.16.2 'psycopg[binary]==3.3.11' &&
+        pip_install "$tools/soak" pytest==9.2.0 PyMySQL==1.2.4 cryptography boto3==1.45.15 confluent-kafka==2.16.2 'psycopg[binary]==3.3.11' &&
         "$tools/soak/bin/python" -B ci/pipelines/tests/apache_kafka.py
 }
 
 arm_target=aarch64-unknown-linux-gnu
-
-rust_targets_arm() { [ -d "$(rustc --print sysroot)/lib/rustlib/$arm_target" ]; }
-
-# A standard library only works with the compiler that built it, so conda-forge's comes with a second toolchain.
-install_conda_rust() {
-    conda_install "$tools/rust-aarch64" rust=1.94.0 "rust-std-$arm_target=1.94.0"
-}
 
 install_arm() {
     # The recommended packages would register the emulator with the kernel.
     { command -v qemu-aarch64 >/dev/null || install qemu-user --no-install-recommends; } &&
         have aarch64-linux-gnu-gcc gcc-aarch64-linux-gnu &&
         { [ -e /usr/aarch64-linux-gnu/lib/libc.so ] || install libc6-dev-arm64-cross; } &&
-        { rust_targets_arm || [ -x "$tools/rust-aarch64/bin/cargo" ] || timeout 120 rustup target add "$arm_target" || install_conda_rust; }
+        { [ -d "$(rustc --print sysroot)/lib/rustlib/$arm_target" ] || rustup target add "$arm_target"; }
 }
 
 install_arm_full() { install_arm; }
 
 # dbt needs another version of a driver, so it has its own environment.
-have_dbt() { pip_install "$tools/dbt" dbt-core==1.10.23 dbt-singlestore==1.10.1; }
+# dbt 1.12 downloads its parser from outside PyPI, and the mashumaro that 1.11 asks for cannot be imported on Python 3.14.
+have_dbt() { pip_install "$tools/dbt" dbt-core==1.11.17 dbt-singlestore==1.10.1 && pip_install "$tools/dbt" --no-deps mashumaro==3.17; }
 
 install_mysql() {
     have pkg-config pkg-config && have mariadb_config libmariadb-dev && unpack libmariadb-java &&
-        pip_install "$tools/main" "${drivers[@]}" mysqlclient==2.3.2 mysql-connector-python==26.10.0 SQLAlchemy==2.1.10 \
-            singlestoredb==1.18.1 sqlalchemy-singlestoredb==1.2.1 &&
-        npm_install "$tools/js" mysql2@3.27.0 mariadb@3.5.5 &&
+        pip_install "$tools/main" "${drivers[@]}" mysqlclient==2.3.2 mysql-connector-python==26.10.0 SQLAlchemy==2.1.11 \
+            singlestoredb==1.20.4 sqlalchemy-singlestoredb==1.2.3 &&
+        npm_install "$tools/js" mysql2@3.27.0 mariadb@3.5.6 &&
         have_dbt
 }
 
@@ -181,7 +175,7 @@ install_migration() {
     install_differential && have mydumper mydumper && have isql unixodbc &&
         { odbcinst -q -d 2>/dev/null | grep -q MariaDB || install odbc-mariadb; } &&
         have pkg-config pkg-config && have mariadb_config libmariadb-dev && unpack wordpress && unpack mediawiki && unpack roundcube-core &&
-        pip_install "$tools/migration" mysqlclient==2.3.2 SQLAlchemy==2.1.10 Django==5.2.20 alembic==1.20.1 dlt==1.31.0 pyodbc==5.5.0
+        pip_install "$tools/migration" mysqlclient==2.3.2 SQLAlchemy==2.1.11 Django==5.2.20 alembic==1.21.0 dlt==1.34.0 pyodbc==5.5.0
 }
 
 # Unpacks one of MySQL's sample databases, unless its files are there.

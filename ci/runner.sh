@@ -18,4 +18,4 @@ sudo sysctl --ignore --write kernel.apparmor_restrict_unprivileged_userns=0
 
 # The image's package lists are stale. The driver checks use MariaDB's client and library, which replace its MySQL ones.
 sudo apt-get update -qq
-sudo DEBIAN_FRONTEND=noninteractive apt-get install -qq -y mariadb-client libmariadb-dev python3-venv >/dev/null
+sudo DEBIAN_FRONTEND=noninteractive apt-get install -qq -y mariadb-client libmariadb-dev >/dev/null

@@ -65,7 +65,8 @@ step_upgrade() {
 
 step_python_lints() (
     PATH="$tools/lints/bin:$PATH"
-    checked '*.py' ':!python' | xargs ruff check --isolated --no-cache --config 'src = ["benches"]' --select B,E,F,I,UP,RUF100 --line-length 150
+    checked '*.py' ':!python' | xargs ruff check --isolated --no-cache --config 'src = ["benches"]' --target-version "py$(tr -d . <.python-version)" \
+        --select B,E,F,I,UP,RUF100 --line-length 150
     checked '*.py' ':!python' ':!*/tests/*' | xargs mypy --strict --ignore-missing-imports --cache-dir /dev/null
     cd python
     ruff check --no-cache .
@@ -83,13 +84,7 @@ step_workflows() (
 )
 
 # `cargo test` for aarch64, under emulation.
-arm_test() (
-    if ! rust_targets_arm; then
-        # The toolchain of `install_conda_rust` is one release older than `if let` guards.
-        export PATH="$tools/rust-aarch64/bin:$PATH" RUSTC_BOOTSTRAP=1 RUSTFLAGS="--cfg emulated -Zcrate-attr=feature(if_let_guard)"
-    fi
-    cargo test --config ci/arm.toml --profile emulated --target-dir "$target/arm" --locked --ignore-rust-version "$@"
-)
+arm_test() { cargo test --config ci/arm.toml --profile emulated --target-dir "$target/arm" --locked "$@"; }
 
 step_arm() { arm_test --package stoa-kernels --tests; }
 

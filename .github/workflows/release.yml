@@ -11,7 +11,7 @@ jobs:
   build:
     runs-on: ubuntu-24.04
     # The packages need the glibc of the system that builds them, or a newer one.
-    container: rust:1.95-bookworm
+    container: rust:1.100-bookworm
     timeout-minutes: 180
     steps:
       - uses: actions/checkout@v5
@@ -37,6 +37,9 @@ jobs:
         with:
           name: packages
           path: target/packages
+      - uses: actions/setup-python@v6
+        with:
+          python-version-file: .python-version
       - run: ci/runner.sh
       - run: ci/packages/check.sh --scale 1 --system target/packages
 

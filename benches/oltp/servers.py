@@ -9,7 +9,7 @@ import os
 import pathlib
 import subprocess
 from collections.abc import Callable, Iterator
-from typing import Any, TypeVar
+from typing import Any
 
 import wire
 from cpu_clock import cpu_seconds
@@ -17,7 +17,6 @@ from files import fresh
 
 HOST = "127.0.0.1"
 REFERENCE = "mariadb"
-Result = TypeVar("Result")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -83,7 +82,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--buffer-pool", default="2G", help="MariaDB's cache, which should hold all data")
 
 
-def compare(args: argparse.Namespace, benchmark: str, measure: Callable[[str, Server], Result]) -> dict[str, Result]:
+def compare[Result](args: argparse.Namespace, benchmark: str, measure: Callable[[str, Server], Result]) -> dict[str, Result]:
     """Measures each server alone, on a new data directory."""
     work = fresh(args.work.resolve() / benchmark)
     work.mkdir(parents=True)

@@ -27,7 +27,7 @@ class Tally:
     aborts: int = 0
     effects: collections.Counter[str] = dataclasses.field(default_factory=collections.Counter)
 
-    def __add__(self, other: "Tally") -> "Tally":
+    def __add__(self, other: Tally) -> Tally:
         return Tally(self.completed + other.completed, self.aborts + other.aborts, self.effects + other.effects)
 
 

@@ -26,7 +26,7 @@ def first_difference(rows: list[tuple[object, ...]], answer: Path) -> str | None
         return f"{len(rows)} rows instead of {len(lines)}"
     for row, line in zip(rows, lines, strict=True):
         fields = line.split("|")
-        if len(row) != len(fields) or not all(map(is_same, row, fields)):
+        if len(row) != len(fields) or not all(map(is_same, row, fields, strict=True)):
             return f"{row} instead of {line}"
     return None
 

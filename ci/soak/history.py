@@ -5,26 +5,23 @@ transactions a snapshot contains, including those whose outcome the writer never
 """
 
 from dataclasses import dataclass, field
-from typing import Generic, TypeVar
 
 from .client import Client
 from .journal import require
 from .model import Span, Timeline, Write
 
-State = TypeVar("State")
-
 HEADS = "CREATE TABLE IF NOT EXISTS heads (writer VARCHAR(20) PRIMARY KEY, version BIGINT NOT NULL)"
 
 
 @dataclass
-class Version(Generic[State]):
+class Version[State]:
     number: int
     parent: int
     state: State
     write: Write = field(default_factory=Write)
 
 
-class History(Generic[State]):
+class History[State]:
     def __init__(self, writer: str, initial: State) -> None:
         self.writer, self.versions, self.acknowledged = writer, [Version(0, 0, initial, Write(began=0))], Timeline()
 

@@ -24,7 +24,7 @@ class Books:
 
     count: int
     last: Row
-    changes: "array[int]"
+    changes: array[int]
 
 
 class Transfers(Workload):

@@ -11,7 +11,7 @@ import pytest
 import stoa
 
 ID = uuid.UUID("a0eebc99-9c0b-4ef8-bb6d-6bb9bd380a11")
-NOON = datetime.datetime(2024, 1, 15, 12, tzinfo=datetime.timezone.utc)
+NOON = datetime.datetime(2024, 1, 15, 12, tzinfo=datetime.UTC)
 COLUMNS = """a BIGINT[], s STRUCT(b BLOB, t TEXT[]), m MAP(INT, TEXT), v VECTOR(2), u UUID, e ENUM('sad', 'ok'),
     z TIMESTAMPTZ, i INTERVAL"""
 ROW = ([1, None], {"b": b"\0\xff", "t": ["it's"]}, {1: None, 2: "b"}, [0.5, 2.0], ID, "ok", NOON, datetime.timedelta(1, 2))

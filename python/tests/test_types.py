@@ -1,7 +1,7 @@
 """Every SQL type as an object of Python, and back."""
 
 import uuid
-from datetime import date, datetime, timedelta, timezone
+from datetime import UTC, date, datetime, timedelta, timezone
 from decimal import Decimal
 from typing import Any
 
@@ -62,7 +62,7 @@ def test_intervals(con: stoa.Connection) -> None:
 
 
 def test_instants_are_kept_outside_utc(con: stoa.Connection) -> None:
-    instant = datetime(2024, 11, 3, 5, 30, tzinfo=timezone.utc)
+    instant = datetime(2024, 11, 3, 5, 30, tzinfo=UTC)
     con.execute("SET time_zone = 'America/New_York'; CREATE TABLE t (a TIMESTAMPTZ)")
     con.execute("INSERT INTO t VALUES (?)", [instant])
     con.executemany("INSERT INTO t VALUES (?)", [[instant], [instant]])

@@ -57,7 +57,7 @@ def assert_rows(client, query, expected):
     assert names == expected.column_names, query
     kinds = expected.schema.types
     wanted = zip(*(column.to_pylist() for column in expected.columns), strict=True)
-    found, wanted = (Counter(tuple(map(canonical, row, kinds)) for row in rows) for rows in (found, wanted))
+    found, wanted = (Counter(tuple(map(canonical, row, kinds, strict=True)) for row in rows) for rows in (found, wanted))
     if found != wanted:
         extra, missing = (sorted(rows, key=lambda row: row[names.index("id")] or 0) for rows in (found - wanted, wanted - found))
         pairs = zip(names, extra[0], missing[0], strict=True) if extra and missing else ()

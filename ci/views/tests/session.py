@@ -19,7 +19,7 @@ def assert_same(found, expected, context, tolerance=1e-7):
         return math.isclose(a, b, rel_tol=1e-9, abs_tol=tolerance) if isinstance(b, float) and a is not None else a == b
 
     found, expected = (sorted(rows, key=lambda row: [(value is None, value) for value in row]) for rows in (found, expected))
-    different = [(a, b) for a, b in zip(found, expected, strict=False) if len(a) != len(b) or not all(map(same, a, b))]
+    different = [(a, b) for a, b in zip(found, expected, strict=False) if len(a) != len(b) or not all(map(same, a, b, strict=True))]
     assert not different and len(found) == len(expected), f"{context}\n{len(found)} rows, expected {len(expected)}: {different[:3]}"
 
 
