@@ -1,6 +1,4 @@
-//! The allocator of the program: mimalloc behind a thread cache, which it fills by mimalloc's plain functions.
-//!
-//! The crate `mimalloc` asks for every block by the aligned functions, which take more than twice the instructions.
+//! The allocator of the program: mimalloc behind a thread cache.
 //!
 //! Naming this crate installs the allocator, so only executables may do that. It is a separate crate so that debug builds can optimize it.
 
@@ -17,20 +15,32 @@ use libmimalloc_sys as mi;
 const KEPT: std::ffi::c_long = 10_000;
 /// Below this memory limit of a server, kept memory would be a large part of the limit.
 const MIN_LIMIT_TO_KEEP: usize = 256 << 20;
+/// One TiB, which no block reaches.
+const ALL_SIZES_KIB: std::ffi::c_long = 1 << 30;
 
 struct Allocator;
 
 #[global_allocator]
 static ALLOCATOR: Allocator = Allocator;
 
-/// Sets the options. `MIMALLOC_PURGE_DELAY` in the environment still wins.
+/// Sets the options. `MIMALLOC_` variables in the environment still win.
 ///
 /// # Safety
 /// No other thread is there yet.
 pub unsafe fn configure(server_limit: Option<usize>) {
     let delay = if server_limit.is_some_and(|limit| limit < MIN_LIMIT_TO_KEEP) { 0 } else { KEPT };
-    // SAFETY: by the contract.
-    unsafe { mi::mi_option_set_default(mi::mi_option_purge_delay, delay) };
+    let options = [
+        (mi::mi_option_purge_delay, delay),
+        // The delay is the same for blocks of every size.
+        (mi::mi_option_arena_purge_mult, 1),
+        (mi::mi_option_arena_purge_immediate_size, ALL_SIZES_KIB),
+        // Huge pages are allowed, and split when a part of one is returned.
+        (mi::mi_option_allow_thp, 1),
+    ];
+    for (option, value) in options {
+        // SAFETY: by the contract.
+        unsafe { mi::mi_option_set_default(option, value) };
+    }
 }
 
 /// Items for the other crates of Stoa. They may change in any release.

@@ -125,3 +125,22 @@ fn oversized_sheets_are_refused() {
         fails(&with_sheet(&rows).run("SELECT count(*) FROM 'x.xlsx'"), message);
     }
 }
+
+#[test]
+fn damaged_sheets_are_refused() {
+    let rows = text_row(&["a"]).repeat(20);
+    let size = (rows.len() as u32).to_le_bytes();
+    let understated = [size, 10u32.to_le_bytes()].concat();
+    for (from, to, message) in
+        [(&[size, size].concat()[..], &understated[..], "larger than its declared"), (b"<row>", b"<ro\xe9>", "invalid utf-8")]
+    {
+        let place = with_sheet(&rows);
+        let file = place.folder.path().join("x.xlsx");
+        let mut bytes = fs::read(&file).unwrap();
+        while let Some(at) = bytes.windows(from.len()).position(|window| window == from) {
+            bytes[at..at + to.len()].copy_from_slice(to);
+        }
+        fs::write(file, bytes).unwrap();
+        fails(&place.run("SELECT count(*) FROM 'x.xlsx'"), message);
+    }
+}

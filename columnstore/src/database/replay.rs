@@ -73,7 +73,7 @@ impl Replay {
     pub fn apply(&mut self, body: &[u8], fetch: &mut FetchFile<'_>) -> Result<()> {
         let (changes, fetched) = (changes_of(body)?, self.fetched.len());
         for change in &changes {
-            self.try_updated(change, fetch)?;
+            self.fetch_updated(change, fetch)?;
             self.state.apply(change)?;
         }
         // A flush resolves and prepares a transaction again in one record.
@@ -94,9 +94,9 @@ impl Replay {
     }
 
     /// Downloads the segments of the rows that a change updates.
-    fn try_updated(&mut self, change: &Change, fetch: &mut FetchFile<'_>) -> Result<()> {
+    fn fetch_updated(&mut self, change: &Change, fetch: &mut FetchFile<'_>) -> Result<()> {
         if let Change::Prepare { changes, .. } = change {
-            return changes.iter().try_for_each(|change| self.try_updated(change, fetch));
+            return changes.iter().try_for_each(|change| self.fetch_updated(change, fetch));
         }
         let Change::Insert { table, partition, rows } = change else { return Ok(()) };
         let Some(part) = self.state.table_of(*table).and_then(|table| table.partitions.get(*partition)) else { return Ok(()) };

@@ -1,6 +1,6 @@
 //! The parts of a workbook's ZIP archive as streams, with a limit on their total uncompressed size.
 
-use std::io::{BufRead, BufReader, Read};
+use std::io::{BufRead, BufReader};
 
 use tempfile::SpooledTempFile;
 use zip::ZipArchive;
@@ -42,12 +42,8 @@ impl Archive {
             return Err(format!("archive entry '{name}' has {size} bytes uncompressed, which exceeds the limit of {limit}"));
         }
         self.budget -= size;
-        // Reading past the declared size verifies the checksum, or shows that the size is wrong.
-        let mut input = BufReader::with_capacity(1 << 16, self.cancel.reader(part).take(size + 1));
-        let parsed = parse(&mut input);
-        if input.get_ref().limit() == 0 {
-            return Err(format!("archive entry '{name}' is damaged: it is longer than its declared size"));
-        }
+        // The reader fails on a wrong checksum, and as soon as it passes the declared size.
+        let parsed = parse(&mut BufReader::with_capacity(1 << 16, self.cancel.reader(part)));
         parsed.map(Some).map_err(|what| format!("archive entry '{name}': {what}"))
     }
 }

@@ -1,6 +1,7 @@
 //! XML as steps: elements that begin and end, and texts between them.
 
 use std::borrow::Cow;
+use std::error::Error as _;
 use std::io::{BufRead, Read};
 
 use quick_xml::Reader;
@@ -30,7 +31,8 @@ pub(super) fn walk(xml: &mut dyn BufRead, mut each: impl FnMut(Step<'_>) -> Resu
         if reader.get_ref().limit() == 0 {
             return Err(format!("an XML node exceeds the limit of {MAX_NODE} bytes"));
         }
-        match event.map_err(|error| error.to_string())? {
+        // The error itself names only the kind of fault.
+        match event.map_err(|error| error.source().map_or_else(|| error.to_string(), |cause| format!("{error}: {cause}")))? {
             Event::Start(_) if depth == MAX_DEPTH => return Err(format!("the XML is nested more than {MAX_DEPTH} levels deep")),
             Event::Start(tag) => {
                 depth += 1;

@@ -72,13 +72,15 @@ impl FromStr for AllowedSource {
         if host.strip_prefix("*.").is_some_and(|domain| !is_domain(domain)) {
             return Err("a wildcard must be followed by a domain name".into());
         }
+        // The parser escapes `^`, which has no meaning in a path.
+        let path = url.path().replace("%5E", "^");
         // Servers may decode a path or drop its parameters before they resolve `..`.
-        if url.path().contains(['%', ';']) {
+        if path.contains(['%', ';']) {
             return Err("the path must not contain % or ;".into());
         }
         let port = url.port_or_known_default().unwrap_or(if scheme == "kafka" { KAFKA_PORT } else { POSTGRES_PORT });
         let origin = format!("{scheme}://{}:{port}", host.to_ascii_lowercase());
-        Ok(AllowedSource { origin, path: url.path().trim_matches('/').to_owned() })
+        Ok(AllowedSource { origin, path: path.trim_matches('/').to_owned() })
     }
 }
 
@@ -232,6 +234,13 @@ fn resolve_links(path: &Path) -> PathBuf {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_path_may_contain_a_caret() {
+        let access = SourceAccess::only(Arc::default(), ["https://registry.test/a^b".parse().unwrap()].into());
+        access.check_url("https://registry.test/a^b/schemas").unwrap();
+        assert!(access.check_url("https://registry.test/a^b/%5E%2F..").is_err());
+    }
 
     #[test]
     fn a_wildcard_stands_for_whole_labels() {
