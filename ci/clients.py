@@ -201,7 +201,9 @@ def connector(login: dict[str, Any]) -> None:
     module = importlib.import_module("mysql.connector")
     connection = module.connect(allow_local_infile=True, **login)
     use(connection)
-    use(connection, prepared=True)
+    # The C extension cuts prepared statements' strings at a NUL, with any server.
+    with module.connect(use_pure=True, **login) as pure:
+        use(pure, prepared=True)
     errors(connection)
     loads(connection)
     cancels(connection, module.connect(**login))

@@ -68,7 +68,11 @@ impl Ttl {
         let Some((months, micros)) = self.unit() else { return vec![] };
         let count = i64::from(self.count);
         let at = |time: i64| {
-            if months == 0 { Vec::from([i64::MIN..=time - micros * count]) } else { months_before(time, months * count) }
+            if months == 0 {
+                vec![RangeInclusive::new(i64::MIN, time - micros * count)]
+            } else {
+                months_before(time, months * count)
+            }
         };
         if of_instants && months == 0 && micros < DAY {
             return at(now);
