@@ -14,7 +14,13 @@ from pyspark.sql import SparkSession
 from pyspark.sql.pandas.types import to_arrow_schema
 from seaweed import BUCKET
 
-ARTIFACTS = ["org.apache.iceberg:iceberg-spark-runtime-4.1_2.13:1.12.0", "io.delta:delta-spark_4.1_2.13:4.4.1"]
+ARTIFACTS = [
+    "org.apache.iceberg:iceberg-spark-runtime-4.1_2.13:1.12.0",
+    "io.delta:delta-spark_4.1_2.13:4.4.1",
+    # Spark 4.1, the newest that Iceberg supports, comes with a Hadoop client that does not run on Java 25.
+    "org.apache.hadoop:hadoop-client-api:3.4.3",
+    "org.apache.hadoop:hadoop-client-runtime:3.4.3",
+]
 # Spark writes these URLs into a local folder, which tests upload later.
 MOUNT = f"s3a://{BUCKET}/spark"
 SETTINGS = {
@@ -43,7 +49,8 @@ SETTINGS = {
 
 def jars():
     """Spark has the other dependencies."""
-    return [jar for jar in class_path(*ARTIFACTS).split(os.pathsep) if Path(jar).name.startswith(("iceberg-", "delta-", "unitycatalog-"))]
+    needed = ("iceberg-", "delta-", "unitycatalog-", "hadoop-client-")
+    return [jar for jar in class_path(*ARTIFACTS).split(os.pathsep) if Path(jar).name.startswith(needed)]
 
 
 @contextmanager
@@ -54,6 +61,8 @@ def session(root):
         subprocess.run(["javac", "-proc:none", "-cp", path, "-d", scratch, Path(__file__).with_name("Changes.java")], check=True, timeout=300)
         os.environ.update(SPARK_LOCAL_IP=HOST, SPARK_LOCAL_HOSTNAME="localhost", PYSPARK_PYTHON=sys.executable, LC_ALL="C.UTF-8")
         options = [option for option in JAVA[1:] if not option.startswith("-Xmx")] + ["-XX:ReservedCodeCacheSize=256m", "-Duser.timezone=UTC"]
+        # Without this, Arrow's allocator fails on Java 25, and Spark waits for its result forever.
+        options.append("--sun-misc-unsafe-memory-access=allow")
         own = {"spark.driver.extraClassPath": path, "spark.driver.extraJavaOptions": " ".join(options), "spark.local.dir": scratch}
         own |= {"spark.sql.warehouse.dir": f"{scratch}/warehouse", f"spark.hadoop.fs.viewfs.mounttable.{BUCKET}.link./spark": root.as_uri()}
         spark = SparkSession.builder.config(map=SETTINGS | own).getOrCreate()
