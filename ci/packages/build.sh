@@ -36,7 +36,8 @@ install -D -m 755 -t "$root/DEBIAN" ci/packages/{postinst,prerm,postrm}
 echo /etc/stoa/stoa.toml > "$root/DEBIAN/conffiles"
 # dpkg-shlibdeps finds the library versions that this build needs. It expects to run in a source package.
 install -D /dev/null "$work/debian/control"
-libraries=$(cd "$work" && dpkg-shlibdeps -O "$root/usr/bin/stoa")
+# The distribution's libraries come first, because a separately installed compiler may have copies that belong to no package.
+libraries=$(cd "$work" && dpkg-shlibdeps -l"/lib/$(dpkg-architecture -qDEB_HOST_MULTIARCH)" -O "$root/usr/bin/stoa")
 cat > "$root/DEBIAN/control" <<EOF
 Package: stoa
 Version: $version
