@@ -14,14 +14,7 @@ pub(crate) fn deposit(level: impl Level, bits: u64, mask: u64) -> u64 {
         #[cfg(target_arch = "aarch64")]
         _ => deposit_neon(bits, mask),
         #[cfg(not(target_arch = "aarch64"))]
-        _ => {
-            let (mut bits, mut mask, mut placed) = (bits, mask, 0);
-            while mask != 0 && bits != 0 {
-                placed |= mask.isolate_lowest_one() & (bits & 1).wrapping_neg();
-                (bits, mask) = (bits >> 1, mask & (mask - 1));
-            }
-            placed
-        }
+        _ => crate::internal::bits::deposit(bits, mask),
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock};
 use arrow::array::{Array, ArrayRef, AsArray, DictionaryArray, Int64Array, StringViewArray, UInt32Array, new_null_array};
 use arrow::buffer::{BooleanBuffer, NullBuffer};
 use arrow::datatypes::{DataType, Float64Type, Int64Type, TimestampMicrosecondType, UInt8Type, UInt32Type};
+use stoa_kernels::internal::bits::deposit;
 use stoa_kernels::{elementwise, mask};
 
 use super::presence::{Presence, RowSpan};
@@ -382,15 +383,4 @@ impl JsonSlot {
         }
         Ok(())
     }
-}
-
-/// Moves the low bits of a word to the positions that are set in another.
-#[inline]
-fn deposit(mut bits: u64, mut positions: u64) -> u64 {
-    let mut result = 0;
-    while bits != 0 && positions != 0 {
-        result |= positions.isolate_lowest_one() & (bits & 1).wrapping_neg();
-        (bits, positions) = (bits >> 1, positions & (positions - 1));
-    }
-    result
 }
