@@ -18,6 +18,12 @@ pub const MAX_TIMESTAMP: u64 = 1 << 62;
 /// The largest timestamp that a steady clock observes. It leaves millennia to run before [`MAX_TIMESTAMP`].
 const MAX_STEADY: u64 = 4_000_000_000_000_000_000;
 
+/// Raises `last` to the time `now`, and by at least 1. Returns its new value, which no other call gets.
+pub fn advance(last: &AtomicU64, now: u64) -> u64 {
+    let next = |last: u64| now.max(last + 1);
+    next(last.update(Ordering::SeqCst, Ordering::SeqCst, next))
+}
+
 /// A hybrid logical clock. By default it follows the wall clock.
 #[derive(Default)]
 pub struct Clock {
@@ -102,9 +108,7 @@ impl Clock {
             Some(source) => source() + self.offset.load(Ordering::SeqCst),
             None => SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_micros() as u64),
         };
-        let next = |last: u64| machine.max(last + 1);
-        let last = self.last.try_update(Ordering::SeqCst, Ordering::SeqCst, |last| Some(next(last))).unwrap_or_else(|last| last);
-        next(last)
+        advance(&self.last, machine)
     }
 
     /// Observes a timestamp of another clock: later ones of this clock are larger. Ignores those above [`MAX_TIMESTAMP`].

@@ -51,6 +51,7 @@ mod version;
 #[doc(hidden)]
 pub mod internal {
     pub use crate::cache::{CacheStatistics, ColumnCache, Hold, QueryMemory};
+    pub use crate::clock::advance;
     pub use crate::database::archived_log::{AddedSegment, ArchivedLog, ArchivedRecord, Continuity};
     pub use crate::database::backup::{BackupManifest, verify_backup_file};
     pub use crate::database::copy::resync::Resync;

@@ -1,7 +1,8 @@
 //! Numbers for queries and transactions.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::AtomicU64;
 
+use stoa_columnstore::internal::advance;
 use stoa_rpc::session::RANDOM;
 
 /// Numbers for queries and transactions, unique among the coordinators of a cluster and all of their starts: the time in microseconds is
@@ -15,10 +16,8 @@ const TIME_BITS: u32 = 52;
 impl QueryNumbers {
     pub(crate) fn next(&self, node: u64) -> u64 {
         let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();
-        let now = since.as_micros() as u64;
-        let following = |last: u64| now.max(last + 1);
-        let last = self.0.try_update(Ordering::Relaxed, Ordering::Relaxed, |last| Some(following(last))).unwrap_or(0);
+        let time = advance(&self.0, since.as_micros() as u64);
         // Random ones have the highest bit set.
-        (node << TIME_BITS | following(last) & ((1 << TIME_BITS) - 1)) & !RANDOM
+        (node << TIME_BITS | time & ((1 << TIME_BITS) - 1)) & !RANDOM
     }
 }

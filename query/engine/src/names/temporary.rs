@@ -5,9 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::AtomicU64;
 
 use parking_lot::Mutex;
+use stoa_columnstore::internal::advance;
 use stoa_plan::names::internal::TemporaryOwner;
 use stoa_plan::names::{LocalName, TableName, qualified};
 
@@ -60,9 +61,7 @@ pub fn is_running(owner: TemporaryOwner) -> bool {
 pub(crate) fn unique_number() -> u64 {
     static LAST: AtomicU64 = AtomicU64::new(0);
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default().as_nanos() as u64;
-    let next = |last: u64| Some(now.max(last + 1));
-    let last = LAST.try_update(Ordering::Relaxed, Ordering::Relaxed, next).unwrap_or(0);
-    now.max(last + 1)
+    advance(&LAST, now)
 }
 
 impl Temporary {
