@@ -3,6 +3,7 @@
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
+use stoa_columnstore::{Database, Options, PipelineDef, SchemaChange, TableDef};
 
 use crate::binary::fails;
 use crate::nodes::Cluster;
@@ -350,4 +351,38 @@ fn a_json_array_that_was_cut_is_reported_where_bad_rows_are_skipped() {
     }
     assert_eq!(place.csv(&format!("{START}; SELECT count(*) AS n FROM t")), "n\n7\n");
     assert!(place.csv(ERRORS).contains("is not closed"));
+}
+
+/// Stores the only pipeline as e199dac3 did.
+fn remove_query_rules(place: &Place) {
+    let database = Database::open(&place.folder.path().join("data"), Options::default()).unwrap();
+    let old = database.tables().iter().map(|table| TableDef::clone(&table.def)).find(|def| def.pipeline().is_some()).unwrap();
+    let pipeline = old.pipeline().unwrap();
+    let released = PipelineDef { sql: pipeline.sql.replace(" /* stoa:query_rules */", ""), ..pipeline.clone() };
+    database.commit_schema(&[SchemaChange::Alter { table: old.table_version(), def: old.with_pipeline(released) }]).unwrap();
+}
+
+#[test]
+fn a_released_pipeline_keeps_reading_zoned_timestamps_in_utc() {
+    let place = Place::new();
+    place.file("in/.keep", "");
+    let pipeline = "PIPELINE p AS LOAD DATA FS 'in' INTO TABLE t FORMAT PARQUET";
+    let table = "CREATE TABLE t (id INT, wall TIMESTAMP, day DATE, instant TIMESTAMPTZ, naive TIMESTAMPTZ)";
+    place.csv(&format!("SET TIME ZONE 'Asia/Tokyo'; {table}; CREATE {pipeline}"));
+    let load = |id: u32| {
+        let row = format!("SELECT {id} AS id, x AS wall, x AS day, x AS instant, TIMESTAMP '2024-06-01 20:00' AS naive");
+        place.csv(&format!("COPY ({row} FROM (SELECT TIMESTAMPTZ '2024-06-01 20:00Z' AS x)) TO 'in/{id}.parquet'"));
+        let read = format!("SELECT hour(wall) AS w, day(day) AS d, hour(instant) AS i, hour(naive) AS n FROM t WHERE id = {id}");
+        place.csv(&format!("{START}; SET TIME ZONE 'UTC'; {read}"))
+    };
+    let (in_tokyo, in_utc) = ("w,d,i,n\n5,2,20,11\n", "w,d,i,n\n20,1,20,11\n");
+    place.csv("ALTER PIPELINE p SET BATCH_INTERVAL 10");
+    assert_eq!(load(1), in_tokyo);
+    remove_query_rules(&place);
+    assert_eq!(load(2), in_utc);
+    place.csv("ALTER PIPELINE p SET BATCH_INTERVAL 20");
+    assert_eq!(load(3), in_utc);
+    place.csv(&format!("SET TIME ZONE 'Asia/Tokyo'; CREATE OR REPLACE {pipeline}"));
+    assert_eq!(load(4), in_tokyo);
+    assert!(!place.csv("SHOW CREATE PIPELINE p").contains("query_rules"));
 }

@@ -9,7 +9,8 @@ use arrow::error::ArrowError;
 use stoa_files::decode::TypedColumn;
 use stoa_files::internal::name_position;
 use stoa_files::{fitted, taken};
-use stoa_functions::internal::CastRules;
+use stoa_functions::Zone;
+use stoa_functions::internal::{CastDialect, CastRules};
 use stoa_plan::DataType;
 
 use super::avro::unions;
@@ -148,6 +149,8 @@ fn convert(column: &TypedColumn, values: &ArrayRef, target: &Target, casts: Cast
         return convert(column, &plain.map_err(reason)?, target, casts);
     }
     if !target.is_variable {
+        let is_utc = casts.dialect.has(CastDialect::UTC_RECORDS) && matches!(values.data_type(), Arrow::Timestamp(_, Some(_)));
+        let casts = if is_utc { CastRules { zone: Zone::UTC, ..casts } } else { casts };
         return target.typed(column.assign(values, &target.column, casts)?, casts);
     }
     fitted(&column.convert(values, &target.column, casts.zone)?, &Arrow::Utf8View).map_err(reason)

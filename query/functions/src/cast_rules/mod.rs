@@ -44,7 +44,7 @@ pub struct CastDialect(u8);
 
 /// The bits are part of encoded messages.
 impl CastDialect {
-    /// MySQL's dialect. The other flags need it.
+    /// MySQL's dialect. The next three flags need it.
     pub const MYSQL: CastDialect = CastDialect(1);
     /// `mysql_conversions`.
     pub const CONVERSIONS: CastDialect = CastDialect(2);
@@ -52,6 +52,8 @@ impl CastDialect {
     pub const NO_ZERO_DATE: CastDialect = CastDialect(4);
     /// `mysql_timestamp_zones`.
     pub const TIMESTAMP_ZONES: CastDialect = CastDialect(8);
+    /// A pipeline from before feature level 2, which reads the zoned timestamps of Parquet and Avro in UTC.
+    pub const UTC_RECORDS: CastDialect = CastDialect(16);
 
     /// Adds a flag.
     #[must_use]
@@ -80,6 +82,6 @@ impl CastDialect {
     /// `None` if it has a flag of a later release.
     #[must_use]
     pub fn decode(bits: u8) -> Option<CastDialect> {
-        (bits < 16).then_some(CastDialect(bits))
+        (bits < 32).then_some(CastDialect(bits))
     }
 }

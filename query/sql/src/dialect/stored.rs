@@ -16,7 +16,7 @@ const COLLATE: &str = " collate ";
 const CALL: &str = "$dialect: mysql";
 /// Follows the query of a view with `SQL SECURITY INVOKER`.
 const INVOKER_MARK: &str = " /* stoa:invoker */";
-/// Follows a generated column or CHECK constraint that is bound as in a query.
+/// Follows a generated column or CHECK constraint that is bound as in a query, or a pipeline that converts values as COPY does.
 const QUERY_RULES_MARK: &str = " /* stoa:query_rules */";
 /// Follows the expression of a generated column that is declared VIRTUAL.
 const VIRTUAL_MARK: &str = " /* stoa:virtual */";
@@ -33,7 +33,7 @@ pub const NATIVE_TYPES_MARK: &str = " /* stoa:native_types */";
 /// Follows the DEFAULT of a column that every change of its row sets to the current time.
 pub const ON_UPDATE: &str = "/* ON UPDATE CURRENT_TIMESTAMP */";
 
-/// The rules of the MySQL dialect that apply to an expression of a table.
+/// The rules of the MySQL dialect that apply to an expression of a table, or those for the records of a pipeline.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum StoredRules {
     /// Those of the releases before feature level 2, on which stored rows and keys may depend.
@@ -50,7 +50,7 @@ pub struct StoredSql<'a> {
     pub text: &'a str,
     /// Its dialect.
     pub dialect: Dialect,
-    /// The rules of that dialect, if it is an expression of a table.
+    /// The rules of an expression of a table, or of a pipeline.
     pub rules: StoredRules,
     /// The time zone in which it is bound, unless that is the zone of the session.
     pub zone: Option<Zone>,

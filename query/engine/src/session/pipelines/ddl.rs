@@ -133,6 +133,10 @@ fn entry(writes: &Writes, definition: &PipelineDefinition, target: Option<&Table
     let mut definition = definition.clone();
     definition.location = writes.names().source_access()?.resolve_location(definition.source, &definition.location)?;
     let zone = definition.zone_mut().take().unwrap_or_else(|| writes.cx().variables.zone());
+    // An older coordinator would run it by its own rules.
+    if !writes.store().has_old_leaf_writes() {
+        definition.use_query_rules();
+    }
     Ok(PipelineDef {
         id: unique_number(),
         sql: definition.stored_sql(),

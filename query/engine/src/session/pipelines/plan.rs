@@ -112,7 +112,7 @@ impl Bound {
                 skip,
                 slices: vec![],
                 batch_id: 0,
-                dialect: definition.dialect.casts(),
+                dialect: definition.casts(),
                 root: clauses.root.clone(),
                 stream,
             },

@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
+use stoa_functions::internal::CastDialect;
 use stoa_plan::pipeline::{RecordFormat, SourceKind};
 
 use super::properties::is_secret;
 use super::{AlterPipeline, PipelineProperties, PipelineStatement};
+use crate::dialect::stored::{StoredRules, StoredSql};
 use crate::token::NO_CONSTANTS;
 use crate::{Dialect, OnDuplicate, Source, SqlError, Statement, Zone, parse};
 
@@ -50,6 +52,8 @@ pub struct PipelineDefinition {
     pub(crate) native_types: bool,
     /// The time zone that the statement names.
     pub(crate) zone: Option<Zone>,
+    /// Whether it was created before feature level 2.
+    pub(crate) rules: StoredRules,
     /// Empty without a field list.
     pub(crate) fields: Vec<FieldMapping>,
     /// The text after SET.
@@ -128,6 +132,22 @@ impl PipelineDefinition {
         &mut self.zone
     }
 
+    /// Makes a new pipeline convert its records as COPY does.
+    #[doc(hidden)]
+    pub fn use_query_rules(&mut self) {
+        self.rules = StoredRules::Query;
+    }
+
+    /// The dialect in which its records are converted.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn casts(&self) -> CastDialect {
+        match self.rules {
+            StoredRules::Legacy => self.dialect.casts().with(CastDialect::UTC_RECORDS),
+            StoredRules::Query => self.dialect.casts(),
+        }
+    }
+
     /// Whether it follows the tables of another database.
     #[doc(hidden)]
     #[must_use]
@@ -182,6 +202,7 @@ impl PipelineDefinition {
             format: RecordFormat::Csv(vec![]),
             dialect,
             native_types: false,
+            rules: StoredRules::Legacy,
             zone: None,
             fields: vec![],
             assignments: None,
@@ -200,7 +221,7 @@ impl PipelineDefinition {
             parse::script(Source::of(sql), NO_CONSTANTS)?.statements.pop().map(|parsed| parsed.statement)
             && let PipelineStatement::Create { definition, .. } = *statement
         {
-            return Ok(*definition);
+            return Ok(PipelineDefinition { rules: StoredSql::decode(sql).rules, ..*definition });
         }
         Err(SqlError::new("the stored definition is not a pipeline"))
     }

@@ -13,7 +13,8 @@ impl PipelineDefinition {
     /// The text that the catalog stores. It has no secrets, and does not depend on the names of the pipeline and its database.
     #[must_use]
     pub fn stored_sql(&self) -> String {
-        self.with_settings(&Printer { definition: self, escapes: false }.statement("pipeline", false), self.dialect).encode()
+        let text = Printer { definition: self, escapes: false }.statement("pipeline", false);
+        StoredSql { rules: self.rules, ..self.with_settings(&text, self.dialect) }.encode()
     }
 
     /// The result of SHOW CREATE PIPELINE for a session in the dialect `reader`.
