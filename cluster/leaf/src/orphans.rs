@@ -16,6 +16,9 @@ use crate::partition::io;
 /// `ENFILE` and `EMFILE`, which have no [`ErrorKind`].
 const TOO_MANY_FILES: [i32; 2] = [23, 24];
 
+/// The extension of a copy that is being written. Its source is intact until the copy is complete.
+const UNFINISHED: &str = "part";
+
 /// The folders `<database>.orphan<n>.<ordinal>` of a leaf.
 pub(crate) struct Orphans {
     root: PathBuf,
@@ -30,7 +33,12 @@ impl Orphans {
             let (name, ordinal) = folder.rsplit_once('.').filter(|(name, _)| orphan_database(name).is_some())?;
             Some(((name.to_owned(), ordinal.parse().ok()?), size(&entry.path())))
         };
-        let sizes = fs::read_dir(&root).into_iter().flatten().flatten().filter_map(parse).collect();
+        let entries = || fs::read_dir(&root).into_iter().flatten().flatten();
+        for unfinished in entries().map(|entry| entry.path()).filter(|path| path.extension().is_some_and(|end| end == UNFINISHED))
+        {
+            let _ = fs::remove_dir_all(unfinished);
+        }
+        let sizes = entries().filter_map(parse).collect();
         Orphans { root, sizes: Mutex::new(sizes) }
     }
 
@@ -63,15 +71,18 @@ impl Orphans {
 
     /// Keeps the current state of a data directory that stays in use.
     pub fn adopt_copy(&self, of: &Database, database: &str, ordinal: u32, why: &str) -> Result<()> {
-        let (source, folder) = (of.copy_source(), self.root.join(format!("{database}.part")));
-        let copy = CopyReceiver::begin(&folder, of.options().fsync)?;
-        for file in source.files() {
-            let mut receiver = copy.file(&file.name)?;
-            receiver.write(file.open()?.bytes())?;
-            receiver.finish()?;
-        }
-        copy.finish(&source.manifest()?)?;
-        self.adopt(&folder, database, ordinal, why)
+        let (source, folder) = (of.copy_source(), self.root.join(format!("{database}.{UNFINISHED}")));
+        let keep = || {
+            let copy = CopyReceiver::begin(&folder, of.options().fsync)?;
+            for file in source.files() {
+                let mut receiver = copy.file(&file.name)?;
+                receiver.write(file.open()?.bytes())?;
+                receiver.finish()?;
+            }
+            copy.finish(&source.manifest()?)?;
+            self.adopt(&folder, database, ordinal, why)
+        };
+        keep().inspect_err(|_| drop(fs::remove_dir_all(&folder)))
     }
 
     /// Lists the orphans, except those that an operator has moved away.
@@ -112,4 +123,20 @@ fn size(folder: &Path) -> u64 {
     let of =
         |entry: fs::DirEntry| entry.metadata().map_or(0, |file| if file.is_dir() { size(&entry.path()) } else { file.len() });
     fs::read_dir(folder).into_iter().flatten().flatten().map(of).sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_interrupted_copy_is_deleted_and_an_orphan_is_kept() {
+        let root = tempfile::tempdir().unwrap();
+        let folders = ["shop.part".to_owned(), format!("{}.0", orphan_name("part", 1))].map(|name| root.path().join(name));
+        for folder in &folders {
+            fs::create_dir_all(folder.join("tables")).unwrap();
+        }
+        let orphans = Orphans::open(root.path().to_path_buf());
+        assert_eq!((folders.map(|folder| folder.exists()), orphans.report().len()), ([false, true], 1));
+    }
 }

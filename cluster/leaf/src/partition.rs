@@ -285,10 +285,12 @@ impl Partition {
     /// The catalog has no such copy here.
     pub fn give_up(&self) {
         let mut state = self.state.lock();
+        if !matches!(state.role, Role::None { given_up: true }) {
+            self.discard_unfinished(&state);
+        }
         self.become_replica(&mut state, "this copy is no longer in the catalog");
         state.role = Role::None { given_up: true };
         state.abandoned = true;
-        self.incoming.close();
     }
 
     /// Ends being the master.
@@ -471,4 +473,39 @@ impl Partition {
 
 pub(crate) fn io(path: &Path, error: &std::io::Error) -> Failure {
     Failure::new(FailureKind::Fatal, format!("{}: {error}", path.display()))
+}
+
+#[cfg(test)]
+mod tests {
+    use stoa_columnstore::disk::LocalDisk;
+    use stoa_columnstore::{BuiltState, MaterializedView, Table};
+
+    use super::*;
+
+    struct NoViews;
+
+    impl ViewBuilder for NoViews {
+        fn build(&self, _: &MaterializedView, _: Arc<Table>) -> BuiltState {
+            unreachable!("the copy has no tables")
+        }
+    }
+
+    #[test]
+    fn a_copy_that_leaves_the_catalog_loses_its_unfinished_successor() {
+        let folder = tempfile::tempdir().unwrap();
+        let root = folder.path();
+        let home = Home {
+            database: "shop".into(),
+            folder: root.join("shop"),
+            options: Options::default(),
+            orphans: Arc::new(Orphans::open(root.join("orphans"))),
+            journal: Journal::open(Arc::new(LocalDisk), root).unwrap(),
+            view_builder: Arc::new(NoViews),
+            spools: Arc::new(Spools::open(root, false)),
+        };
+        let copy = Partition::open(&home, 0, 0).unwrap();
+        fs::create_dir(unfinished(&home, 0, 1)).unwrap();
+        copy.give_up();
+        assert!(!unfinished(&home, 0, 1).exists() && copy.database().root().exists());
+    }
 }
