@@ -118,20 +118,33 @@ fn session_settings_survive_a_failover() {
     assert_eq!(ask(&manual, "SELECT a FROM t WHERE @@disabled_optimizers = 'runtime_filters'"), [1]);
 }
 
-#[test]
-fn a_forwarded_statement_has_an_unknown_outcome_if_the_leader_dies() {
+/// Interrupts a statement while the leader runs it for a follower, which must report and audit an unknown outcome.
+fn interrupt_forwarded_statement(interrupt: impl FnOnce(&Cluster, usize, &Cancelled)) -> Failure {
     let cluster = Cluster::with(3, 1);
     let (leader, silent_leaf) = (leader(&cluster, &cluster.address(0)), TcpListener::bind("127.0.0.1:0").unwrap());
     silent_leaf.set_nonblocking(true).unwrap();
     let follower = cluster.client_at(vec![cluster.address((leader + 1) % 3)]);
-    let sql = format!("ADD LEAF '{}'", silent_leaf.local_addr().unwrap());
-    let (failure, mut connections) = (std::thread::spawn(move || run(&follower, &sql).unwrap_err()), vec![]);
+    let (sql, cancelled) = (format!("ADD LEAF '{}'", silent_leaf.local_addr().unwrap()), Cancelled::default());
+    let (flag, mut connections) = (cancelled.clone(), vec![]);
+    let failure = std::thread::spawn(move || follower.execute(&sql, &flag, &mut |_| Ok(())).unwrap_err());
     wait_until("the leader to run the statement", || silent_leaf.accept().map(|connection| connections.push(connection)).is_ok());
-    cluster.signal(leader, "KILL");
+    interrupt(&cluster, leader, &cancelled);
     let failure = failure.join().unwrap();
-    assert!(failure.message.contains("its outcome is unknown") && failure.cause == Cause::UnknownOutcome, "{failure:?}");
     let follower = format!("coordinator{}", (leader + 1) % 3 + 1);
     wait_until("the audit record", || log(&cluster, &follower).contains(r#"outcome="unknown" sql="ADD LEAF"#));
+    failure
+}
+
+#[test]
+fn a_forwarded_statement_has_an_unknown_outcome_if_the_leader_dies() {
+    let failure = interrupt_forwarded_statement(|cluster, leader, _| cluster.signal(leader, "KILL"));
+    assert!(failure.message.contains("its outcome is unknown") && failure.cause == Cause::UnknownOutcome, "{failure:?}");
+}
+
+#[test]
+fn a_forwarded_statement_has_an_unknown_outcome_if_it_is_cancelled() {
+    let failure = interrupt_forwarded_statement(|_, _, cancelled| cancelled.store(true, Ordering::Relaxed));
+    assert_eq!(failure.kind, FailureKind::Cancelled, "{failure:?}");
 }
 
 #[test]

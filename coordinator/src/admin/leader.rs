@@ -13,6 +13,7 @@ use stoa_rpc::internal::OUTCOME_UNKNOWN;
 use stoa_rpc::ipc::read_chunk;
 use stoa_rpc::peer::{Decided, ForLeader, PeerService};
 use stoa_rpc::session::Cancelled;
+use stoa_rpc::{Cause, Failure, FailureKind};
 
 use super::ClusterAdmin;
 use crate::membership::{consensus_error, unknown_outcome};
@@ -127,9 +128,14 @@ impl ClusterAdmin {
     ) -> Result<Option<(Outcome, Option<u64>)>> {
         ask_leader(self, cancel, |leader| {
             let ran = leader.call(|| cancel.check().is_err(), |peer, end| peer.decide_with_warnings(statement, end));
-            // A cancellation must not hide that the statement has completed.
-            if !matches!(ran, Some(Ok((Decided::Done { .. }, _)))) {
-                cancel.check()?;
+            // A cancellation must not hide that the statement has completed, or may have.
+            match (&ran, cancel.check()) {
+                (Some(Ok((Decided::Done { .. }, _))), _) => {}
+                (None, Err(cancelled)) => {
+                    let message = format!("{cancelled}, but the leader may have completed it");
+                    return Err(Failure::new(FailureKind::Cancelled, message).because(Cause::UnknownOutcome).into());
+                }
+                (_, checked) => checked?,
             }
             match ran.ok_or_else(|| unknown_outcome(OUTCOME_UNKNOWN))?? {
                 (Decided::Done { text, changed, rows, version }, warnings) => {
