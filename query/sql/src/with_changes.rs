@@ -25,6 +25,27 @@ pub struct Changing {
     pub statement: Statement,
 }
 
+/// A statement as several.
+pub struct Parts {
+    /// Those that run first, in their order.
+    pub first: Vec<Changing>,
+    /// The statement without them.
+    pub last: Statement,
+    /// The CTEs that several parts evaluate. Only the binder knows whether a view or function makes one volatile.
+    pub repeated: Vec<Changing>,
+}
+
+/// How often a plain CTE runs.
+#[derive(Clone, Copy, PartialEq)]
+enum Evaluation {
+    /// As the binder decides for its single reader.
+    InReader,
+    /// As a part of its own.
+    Once,
+    /// In each reader, because the result of a part has no rows to lock.
+    Repeated,
+}
+
 fn changes(token: Option<&TokenWithSpan>) -> bool {
     matches!(keyword(token), Keyword::INSERT | Keyword::UPDATE | Keyword::DELETE | Keyword::MERGE | Keyword::REPLACE)
 }
@@ -80,7 +101,7 @@ fn locking_subquery(tokens: &[TokenWithSpan]) -> Option<Range<usize>> {
 }
 
 /// Makes each locking subquery a part, and has the statement read the rows of that part instead.
-fn without_locking_subqueries(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<(Vec<Changing>, Statement), SqlError> {
+fn without_locking_subqueries(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Parts, SqlError> {
     let parse = |part: &[TokenWithSpan]| on_deep_stack(part, || statement(part, lines));
     let (with, mut tokens, mut parts) = (&tokens[..behind_with(tokens)], tokens.to_vec(), vec![]);
     while let Some(subquery) = locking_subquery(&tokens) {
@@ -90,7 +111,7 @@ fn without_locking_subqueries(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Re
         parts.push(Changing { name, columns: vec![], statement: parse(&[with, &tokens[subquery.clone()]].concat())? });
         tokens.splice(subquery.start + 1..subquery.end - 1, read);
     }
-    Ok((parts, parse(&tokens)?))
+    Ok(Parts { first: parts, last: parse(&tokens)?, repeated: vec![] })
 }
 
 /// Whether a plain CTE runs in its place among the changes even if FOR UPDATE reads it.
@@ -147,20 +168,21 @@ fn later_parts(mut rest: &[TokenWithSpan]) -> Vec<(Option<&str>, &[TokenWithSpan
     parts
 }
 
-/// Whether a plain CTE is a part of its own. No plan is repeatable while other parts change its tables, so this depends on its readers.
-/// Within a single reader, the binder decides.
-fn runs_in_place(name: &str, body: &[TokenWithSpan], rest: &[TokenWithSpan]) -> bool {
+/// How a plain CTE runs among changes. No plan is repeatable while other parts change its tables, so this depends on its readers.
+fn among_changes(name: &str, body: &[TokenWithSpan], rest: &[TokenWithSpan]) -> Evaluation {
     let later: Vec<_> = later_parts(rest).into_iter().map(|(_, part)| part).collect();
-    let Some(last) = later.iter().rposition(|part| reads(name, part)) else { return false };
-    // The result of a part has no rows to lock.
-    if later.iter().any(|part| locks_through(name, part)) {
-        return is_computed_once(body);
+    let Some(last) = later.iter().rposition(|part| reads(name, part)) else { return Evaluation::InReader };
+    let is_shared = later[..last].iter().any(|part| reads(name, part));
+    match later.iter().any(|part| locks_through(name, part)) {
+        true if is_computed_once(body) => Evaluation::Once,
+        true if is_shared => Evaluation::Repeated,
+        false if is_shared || later[..last].iter().any(|part| changes(part.first())) => Evaluation::Once,
+        _ => Evaluation::InReader,
     }
-    later[..last].iter().any(|part| changes(part.first()) || reads(name, part))
 }
 
-/// Whether a plain CTE is a part of its own because locking subqueries would split its readers among several statements.
-fn spans_locking_subqueries(name: &str, body: &[TokenWithSpan], rest: &[TokenWithSpan]) -> bool {
+/// How a plain CTE runs if locking subqueries may split its readers among several statements.
+fn among_locking_subqueries(name: &str, body: &[TokenWithSpan], rest: &[TokenWithSpan]) -> Evaluation {
     let (mut later, mut names) = (later_parts(rest), vec![name]);
     let mut main = later.pop().map_or(vec![], |(_, main)| main.to_vec());
     for (reader, part) in later {
@@ -175,7 +197,11 @@ fn spans_locking_subqueries(name: &str, body: &[TokenWithSpan], rest: &[TokenWit
     readers.push(main);
     readers.retain(|part| names.iter().any(|name| reads(name, part)));
     let is_locked = readers.iter().any(|part| names.iter().any(|name| locks_through(name, part)));
-    readers.len() > 1 && (!is_locked || is_computed_once(body))
+    match readers.len() {
+        ..=1 => Evaluation::InReader,
+        _ if is_locked && !is_computed_once(body) => Evaluation::Repeated,
+        _ => Evaluation::Once,
+    }
 }
 
 /// `name AS (SELECT * FROM table)`.
@@ -196,6 +222,14 @@ fn all_of(table: TokenWithSpan) -> Vec<TokenWithSpan> {
 /// # Errors
 /// What is wrong with one of them.
 pub fn with_changes(whole: &Statement) -> Result<Option<(Vec<Changing>, Statement)>, SqlError> {
+    Ok(parts_of(whole)?.map(|parts| (parts.first, parts.last)))
+}
+
+/// As [`with_changes`], with the CTEs that run more than once.
+///
+/// # Errors
+/// What is wrong with a part.
+pub fn parts_of(whole: &Statement) -> Result<Option<Parts>, SqlError> {
     let text = match whole {
         Statement::Query(query) => query,
         Statement::Insert(insert) => &insert.source,
@@ -219,7 +253,7 @@ pub fn with_changes(whole: &Statement) -> Result<Option<(Vec<Changing>, Statemen
 }
 
 /// Makes a part of each CTE that changes or locks rows, or that must be evaluated once.
-fn without_changing_ctes(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<(Vec<Changing>, Statement), SqlError> {
+fn without_changing_ctes(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Parts, SqlError> {
     let recursive = keyword(tokens.get(1)) == Keyword::RECURSIVE;
     let first = 1 + usize::from(recursive);
     let behind = |plain: &[TokenWithSpan], rest: &[TokenWithSpan]| {
@@ -228,7 +262,7 @@ fn without_changing_ctes(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<
         on_deep_stack(&part, || statement(&part, lines))
     };
     let (mut found, mut plain, mut at): (Vec<Changing>, Vec<TokenWithSpan>, usize) = (vec![], vec![], first);
-    let (mut has_changes, only_subqueries) = (false, !has_changing_cte(tokens));
+    let (mut has_changes, only_subqueries, mut repeated) = (false, !has_changing_cte(tokens), vec![]);
     loop {
         let end = || SqlError::at("expected a CTE", tokens[at.min(tokens.len() - 1)].span.start);
         let Some(Token::Word(name)) = tokens.get(at).map(|token| &token.token) else { return Err(end()) };
@@ -252,11 +286,15 @@ fn without_changing_ctes(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<
             let before = plain.len();
             plain.extend(comma.clone());
             plain.extend_from_slice(&tokens[at..=close]);
-            let is_part = if only_subqueries { spans_locking_subqueries } else { runs_in_place };
-            if is_part(&name.value, body, &tokens[close + 1..]) {
-                let statement = behind(&plain, &all_of(tokens[at].clone()))?;
-                found.push(Changing { name: fold(&name.value, name.quote_style), columns: vec![], statement });
-                plain.truncate(before);
+            let evaluation = if only_subqueries { among_locking_subqueries } else { among_changes };
+            let part = |statement| Changing { name: fold(&name.value, name.quote_style), columns: vec![], statement };
+            match evaluation(&name.value, body, &tokens[close + 1..]) {
+                Evaluation::InReader => {}
+                Evaluation::Repeated => repeated.push(part(behind(&plain, &all_of(tokens[at].clone()))?)),
+                Evaluation::Once => {
+                    found.push(part(behind(&plain, &all_of(tokens[at].clone()))?));
+                    plain.truncate(before);
+                }
             }
         }
         // Under its own name, the part would hide a table from earlier CTEs.
@@ -272,14 +310,14 @@ fn without_changing_ctes(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<
     }
     if only_subqueries {
         let with = if plain.is_empty() { &[][..] } else { &tokens[..first] };
-        let (locked, last) = without_locking_subqueries(&[with, &plain[..], &tokens[at..]].concat(), lines)?;
-        found.extend(locked);
-        return Ok((found, last));
+        let Parts { first, last, .. } = without_locking_subqueries(&[with, &plain[..], &tokens[at..]].concat(), lines)?;
+        found.extend(first);
+        return Ok(Parts { first: found, last, repeated });
     }
     if !has_changes {
         return Err(SqlError::unsupported("a data-modifying CTE below the top level").placed(tokens[0].span.start));
     }
-    Ok((found, behind(&plain, &tokens[at..])?))
+    Ok(Parts { first: found, last: behind(&plain, &tokens[at..])?, repeated })
 }
 
 #[cfg(test)]
