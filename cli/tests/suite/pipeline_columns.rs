@@ -367,15 +367,16 @@ fn a_released_pipeline_keeps_reading_zoned_timestamps_in_utc() {
     let place = Place::new();
     place.file("in/.keep", "");
     let pipeline = "PIPELINE p AS LOAD DATA FS 'in' INTO TABLE t FORMAT PARQUET";
-    let table = "CREATE TABLE t (id INT, wall TIMESTAMP, day DATE, instant TIMESTAMPTZ, naive TIMESTAMPTZ)";
+    let table = "CREATE TABLE t (id INT, wall TIMESTAMP, day DATE, instant TIMESTAMPTZ, naive TIMESTAMPTZ, s TEXT)";
     place.csv(&format!("SET TIME ZONE 'Asia/Tokyo'; {table}; CREATE {pipeline}"));
     let load = |id: u32| {
-        let row = format!("SELECT {id} AS id, x AS wall, x AS day, x AS instant, TIMESTAMP '2024-06-01 20:00' AS naive");
+        let row = format!("SELECT {id} AS id, x AS wall, x AS day, x AS instant, x AS s, TIMESTAMP '2024-06-01 20:00' AS naive");
         place.csv(&format!("COPY ({row} FROM (SELECT TIMESTAMPTZ '2024-06-01 20:00Z' AS x)) TO 'in/{id}.parquet'"));
-        let read = format!("SELECT hour(wall) AS w, day(day) AS d, hour(instant) AS i, hour(naive) AS n FROM t WHERE id = {id}");
+        let read =
+            format!("SELECT hour(wall) AS w, day(day) AS d, hour(instant) AS i, hour(naive) AS n, s FROM t WHERE id = {id}");
         place.csv(&format!("{START}; SET TIME ZONE 'UTC'; {read}"))
     };
-    let (in_tokyo, in_utc) = ("w,d,i,n\n5,2,20,11\n", "w,d,i,n\n20,1,20,11\n");
+    let (in_tokyo, in_utc) = ("w,d,i,n,s\n5,2,20,11,2024-06-02 05:00:00\n", "w,d,i,n,s\n20,1,20,11,2024-06-01T20:00:00Z\n");
     place.csv("ALTER PIPELINE p SET BATCH_INTERVAL 10");
     assert_eq!(load(1), in_tokyo);
     remove_query_rules(&place);

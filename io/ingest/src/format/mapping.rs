@@ -134,7 +134,9 @@ fn convert(column: &TypedColumn, values: &ArrayRef, target: &Target, casts: Cast
         }
         return unions::selected(branches, &converted).map_err(reason);
     }
+    let is_utc = casts.dialect.has(CastDialect::UTC_RECORDS) && matches!(values.data_type(), Arrow::Timestamp(_, Some(_)));
     let plain = match values.data_type() {
+        _ if is_utc && target.column.ty == Arrow::Utf8View => Some(fitted(values, &Arrow::Utf8View)),
         Arrow::Dictionary(_, ty) => Some(cast(values, ty)),
         Arrow::Utf8 | Arrow::LargeUtf8 => Some(cast(values, &Arrow::Utf8View)),
         Arrow::Boolean if target.is_variable => Some(cast(values, &Arrow::Int8)),
@@ -149,7 +151,6 @@ fn convert(column: &TypedColumn, values: &ArrayRef, target: &Target, casts: Cast
         return convert(column, &plain.map_err(reason)?, target, casts);
     }
     if !target.is_variable {
-        let is_utc = casts.dialect.has(CastDialect::UTC_RECORDS) && matches!(values.data_type(), Arrow::Timestamp(_, Some(_)));
         let casts = if is_utc { CastRules { zone: Zone::UTC, ..casts } } else { casts };
         return target.typed(column.assign(values, &target.column, casts)?, casts);
     }
