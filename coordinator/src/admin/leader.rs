@@ -131,6 +131,7 @@ impl ClusterAdmin {
             // A cancellation must not hide that the statement has completed, or may have.
             match (&ran, cancel.check()) {
                 (Some(Ok((Decided::Done { .. }, _))), _) => {}
+                (Some(Err(failure)), _) if failure.cause == Cause::UnknownOutcome => {}
                 (None, Err(cancelled)) => {
                     let message = format!("{cancelled}, but the leader may have completed it");
                     return Err(Failure::new(FailureKind::Cancelled, message).because(Cause::UnknownOutcome).into());
