@@ -134,7 +134,8 @@ fn reads(name: &str, part: &[TokenWithSpan]) -> bool {
             keyword(part.get(at - 1)),
             K::FROM | K::JOIN | K::STRAIGHT_JOIN | K::USING | K::TABLE | K::ONLY | K::IN | K::PIVOT | K::UNPIVOT
         ) || matches!(part[at - 1].token, Token::Comma | Token::LParen);
-        begins_table && matches!(&part[at].token, Token::Word(word) if word.value.eq_ignore_ascii_case(name))
+        let is_qualifier = part.get(at + 1).is_some_and(|next| next.token == Token::Period);
+        begins_table && !is_qualifier && matches!(&part[at].token, Token::Word(word) if word.value.eq_ignore_ascii_case(name))
     })
 }
 
@@ -144,7 +145,8 @@ fn locks_through(name: &str, part: &[TokenWithSpan]) -> bool {
     while let Some(token) = part.get(at) {
         covered.push(token.clone());
         at += 1;
-        if (token.token == Token::Eq || matches!(keyword(Some(token)), Keyword::IN | Keyword::EXISTS | Keyword::ANY))
+        let compares = matches!(token.token, Token::Eq | Token::Neq | Token::Lt | Token::LtEq | Token::Gt | Token::GtEq);
+        if (compares || matches!(keyword(Some(token)), Keyword::IN | Keyword::EXISTS | Keyword::ANY))
             && let Some(close) = closing(part, at).filter(|close| !locks(&part[at..*close]))
         {
             at = close;

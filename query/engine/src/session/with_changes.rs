@@ -41,7 +41,7 @@ fn with_hint(mut error: Error, part: &Changing) -> Error {
 /// The readers of a volatile CTE must agree. Other errors are left to them.
 fn refuse_volatile(queries: &Queries, cte: &Changing) -> Result<()> {
     let Statement::Query(text) = &cte.statement else { return Ok(()) };
-    if queries.bind_described(text).is_ok_and(|(query, _)| query.plans().into_iter().any(has_volatile_calls)) {
+    if queries.plan(text).is_ok_and(|query| query.plans().into_iter().any(has_volatile_calls)) {
         let what = format!("volatile CTE '{}' cannot be read both with FOR UPDATE and elsewhere", cte.name);
         return Err(Error::Known(
             Cause::NotSupported,
