@@ -355,7 +355,7 @@ fn a_json_array_that_was_cut_is_reported_where_bad_rows_are_skipped() {
 
 /// Stores the only pipeline as e199dac3 did.
 fn remove_query_rules(place: &Place) {
-    let database = Database::open(&place.folder.path().join("data"), Options::default()).unwrap();
+    let database = Database::open(place.folder.path().join("data"), Options::default()).unwrap();
     let old = database.tables().iter().map(|table| TableDef::clone(&table.def)).find(|def| def.pipeline().is_some()).unwrap();
     let pipeline = old.pipeline().unwrap();
     let released = PipelineDef { sql: pipeline.sql.replace(" /* stoa:query_rules */", ""), ..pipeline.clone() };
