@@ -93,6 +93,33 @@ def test_a_former_leader_cannot_write_a_head(start, bucket):
         bank.check(stoa, end - (end - bank.start) * step / 5)
 
 
+def test_a_master_that_moves_during_its_upload_leaves_no_gap(start, bucket):
+    stoa, has_moved = start("cluster", env=bucket.env, leaves=4), threading.Event()
+
+    def delay(request):
+        # A leaf looks for this object between the cut of its logs and reading them.
+        if request.command == "HEAD" and request.path.endswith("/begun"):
+            has_moved.wait(1)
+
+    def keep_uploading():
+        while not has_moved.is_set():
+            flush(stoa)
+
+    with Bank(stoa, bucket) as bank:
+        bucket.intercept, uploads = delay, threading.Thread(target=keep_uploading, daemon=True)
+        uploads.start()
+        for leaf in stoa.leaves[:2]:
+            stoa.sql(f"REMOVE LEAF '{leaf.address}'")
+        has_moved.set()
+        uploads.join()
+    end = time.time()
+    flush(stoa)
+    # A deleted copy gives a gap, or this error if it has records after its captured state.
+    assert status(stoa)["gaps"] == "0" and "spool was discarded" not in stoa.logs()
+    for step in range(3):
+        bank.check(stoa, end - (end - bank.start) * step / 3)
+
+
 def test_commits_go_on_while_the_store_is_down_and_the_spool_stays_bounded(start, shape, bucket):
     stoa, is_back = start(shape, env=bucket.env | SMALL), threading.Event()
     stoa.sql("SET GLOBAL archive_spool_limit = 2000000")

@@ -167,9 +167,10 @@ impl Archiving {
 
     fn upload(&self, request: Upload) -> Result<Vec<Stream>> {
         let Upload { database, round: number, assignment, with_reference, from_origins, previous } = request;
-        let take = |round: &mut Round| (std::mem::take(&mut round.logs), round.is_replaced.clone());
+        let take = |round: &mut Round| (std::mem::take(&mut round.logs), round.is_retired, round.is_replaced.clone());
         let own = |round: &&mut Round| round.number == number && round.is_cut;
-        let (mut logs, is_replaced) = self.rounds.lock().get_mut(&database).filter(own).map(take).ok_or_else(interrupted)?;
+        let (mut logs, is_retired, is_replaced) =
+            self.rounds.lock().get_mut(&database).filter(own).map(take).ok_or_else(interrupted)?;
         logs.retain(|(ordinal, _)| with_reference || *ordinal != REFERENCE);
         let origin = |ordinal| self.splits.lock().get(&database).filter(|_| from_origins)?.origins.get(&ordinal).cloned();
         let complete = |(ordinal, cut): (u32, LogCut)| LogCut {
@@ -182,6 +183,10 @@ impl Archiving {
         let cancelled = || is_replaced.load(Ordering::Relaxed);
         match connection.with(&assignment.location, &cancelled, |place| upload(place, &assignment, &cuts)) {
             Err(_) if cancelled() => Err(interrupted()),
+            // The records of a deleted copy look lost, but its new master has them.
+            _ if !is_retired && cuts.iter().any(|cut| !cut.log.0.root().exists()) => {
+                Err(Failure::new(FailureKind::Retryable, "a partition has moved during the upload"))
+            }
             uploaded => Ok(uploaded?),
         }
     }
