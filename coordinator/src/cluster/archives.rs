@@ -126,6 +126,11 @@ impl Archivers {
         (archiver.has_ended(round) || since.elapsed() > PATIENCE) && moves.remove(&place).is_some()
     }
 
+    /// Forgets the rounds of abandoned moves. A later move may go to a newer copy, which needs a later round.
+    pub fn forget_moves(&self, stored: &str, is_abandoned: impl Fn(u32) -> bool) {
+        self.moves.lock().retain(|(name, ordinal), _| name != stored || !is_abandoned(*ordinal));
+    }
+
     /// Brings all archives up to date before a leaf leaves, so that another one continues their REFERENCE tables.
     pub fn flush_all(&self, admin: &ClusterAdmin) {
         let began = Instant::now();

@@ -22,6 +22,10 @@ impl Watch {
             let in_sync = |ordinal: u32, leaf: NodeId| in_sync(&catalog, &reports, name, ordinal, leaf);
             let mut moves = moves(&catalog, name, &steps, &in_sync);
             let reported = |ordinal: u32| database.partitions[ordinal as usize].copies.master == Some(master);
+            let leaves = |ordinal| moves.changes.iter().any(|own| own.partition == ordinal && own.copies.master != Some(master));
+            admin.archivers.forget_moves(name, |ordinal| {
+                (ordinal as usize) < database.partitions.len() && reported(ordinal) && !leaves(ordinal)
+            });
             let is_safe =
                 |change: &_| self.supervision().drop_checks.allow(&self.shared.leaves, &catalog, change, &moves.dropped);
             for &(ordinal, leaf) in &moves.dropped {
