@@ -26,4 +26,4 @@ pub use crate::types::cast_types;
 pub use crate::variables::{
     calls_session_function, capture_variables, session_functions, unknown_value, without_session_functions,
 };
-pub use crate::with_changes::{Parts, parts_of};
+pub use crate::with_changes::{LockedCte, Parts, parts_of};

@@ -5,7 +5,6 @@ use std::ops::Range;
 
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Token, TokenWithSpan};
-use stoa_plan::functions::{Function, Volatility};
 use stoa_plan::names::LocalName;
 
 use crate::parse::statement;
@@ -31,8 +30,16 @@ pub struct Parts {
     pub first: Vec<Changing>,
     /// The statement without them.
     pub last: Statement,
-    /// The CTEs that several parts evaluate. Only the binder knows whether a view or function makes one volatile.
-    pub repeated: Vec<Changing>,
+    /// The CTEs that run as parts only if they are volatile, in their order.
+    pub locked: Vec<LockedCte>,
+}
+
+/// A plain CTE whose rows a part locks.
+pub struct LockedCte {
+    /// How many parts run before its place. It can be bound after them.
+    pub place: usize,
+    /// The query of its rows.
+    pub query: Statement,
 }
 
 /// How often a plain CTE runs.
@@ -42,8 +49,8 @@ enum Evaluation {
     InReader,
     /// As a part of its own.
     Once,
-    /// In each reader, because the result of a part has no rows to lock.
-    Repeated,
+    /// Otherwise in each reader, because the result of a part has no rows to lock.
+    OnceIfVolatile,
 }
 
 fn changes(token: Option<&TokenWithSpan>) -> bool {
@@ -111,19 +118,13 @@ fn without_locking_subqueries(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Re
         parts.push(Changing { name, columns: vec![], statement: parse(&[with, &tokens[subquery.clone()]].concat())? });
         tokens.splice(subquery.start + 1..subquery.end - 1, read);
     }
-    Ok(Parts { first: parts, last: parse(&tokens)?, repeated: vec![] })
+    Ok(Parts { first: parts, last: parse(&tokens)?, locked: vec![] })
 }
 
-/// Whether a plain CTE runs in its place among the changes even if FOR UPDATE reads it.
-fn is_computed_once(query: &[TokenWithSpan]) -> bool {
-    let is_volatile =
-        |name: &str| Function::named(name).is_some_and(|function| function.signature().volatility == Volatility::Volatile);
-    query.windows(2).any(|pair| match (&pair[0].token, &pair[1].token) {
-        (Token::Word(word), _) if word.keyword == Keyword::TABLESAMPLE => true,
-        (Token::Word(word), Token::LParen) => is_volatile(&word.value.to_lowercase()),
-        (_, Token::Word(word)) => word.quote_style.is_none() && word.value == respelled::ONCE,
-        _ => false,
-    })
+fn is_materialized(query: &[TokenWithSpan]) -> bool {
+    query
+        .iter()
+        .any(|token| matches!(&token.token, Token::Word(word) if word.quote_style.is_none() && word.value == respelled::ONCE))
 }
 
 /// Whether a part of a statement may read a table.
@@ -174,11 +175,11 @@ fn later_parts(mut rest: &[TokenWithSpan]) -> Vec<(Option<&str>, &[TokenWithSpan
 fn among_changes(name: &str, body: &[TokenWithSpan], rest: &[TokenWithSpan]) -> Evaluation {
     let later: Vec<_> = later_parts(rest).into_iter().map(|(_, part)| part).collect();
     let Some(last) = later.iter().rposition(|part| reads(name, part)) else { return Evaluation::InReader };
-    let is_shared = later[..last].iter().any(|part| reads(name, part));
+    let depends_on_place = later[..last].iter().any(|part| reads(name, part) || changes(part.first()));
     match later.iter().any(|part| locks_through(name, part)) {
-        true if is_computed_once(body) => Evaluation::Once,
-        true if is_shared => Evaluation::Repeated,
-        false if is_shared || later[..last].iter().any(|part| changes(part.first())) => Evaluation::Once,
+        true if is_materialized(body) => Evaluation::Once,
+        true if depends_on_place => Evaluation::OnceIfVolatile,
+        false if depends_on_place => Evaluation::Once,
         _ => Evaluation::InReader,
     }
 }
@@ -201,7 +202,7 @@ fn among_locking_subqueries(name: &str, body: &[TokenWithSpan], rest: &[TokenWit
     let is_locked = readers.iter().any(|part| names.iter().any(|name| locks_through(name, part)));
     match readers.len() {
         ..=1 => Evaluation::InReader,
-        _ if is_locked && !is_computed_once(body) => Evaluation::Repeated,
+        _ if is_locked && !is_materialized(body) => Evaluation::OnceIfVolatile,
         _ => Evaluation::Once,
     }
 }
@@ -224,14 +225,14 @@ fn all_of(table: TokenWithSpan) -> Vec<TokenWithSpan> {
 /// # Errors
 /// What is wrong with one of them.
 pub fn with_changes(whole: &Statement) -> Result<Option<(Vec<Changing>, Statement)>, SqlError> {
-    Ok(parts_of(whole)?.map(|parts| (parts.first, parts.last)))
+    Ok(parts_of(whole, &[])?.map(|parts| (parts.first, parts.last)))
 }
 
-/// As [`with_changes`], with the CTEs that run more than once.
+/// As [`with_changes`]. `volatile` has the positions in [`Parts::locked`] of the CTEs that the binder has found volatile.
 ///
 /// # Errors
 /// What is wrong with a part.
-pub fn parts_of(whole: &Statement) -> Result<Option<Parts>, SqlError> {
+pub fn parts_of(whole: &Statement, volatile: &[usize]) -> Result<Option<Parts>, SqlError> {
     let text = match whole {
         Statement::Query(query) => query,
         Statement::Insert(insert) => &insert.source,
@@ -251,11 +252,11 @@ pub fn parts_of(whole: &Statement) -> Result<Option<Parts>, SqlError> {
     if !has_changing_cte(tokens) && behind_with(tokens) == 0 {
         return without_locking_subqueries(tokens, &lines).map(Some);
     }
-    without_changing_ctes(tokens, &lines).map(Some)
+    without_changing_ctes(tokens, &lines, volatile).map(Some)
 }
 
 /// Makes a part of each CTE that changes or locks rows, or that must be evaluated once.
-fn without_changing_ctes(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<Parts, SqlError> {
+fn without_changing_ctes(tokens: &[TokenWithSpan], lines: &Lines<'_>, volatile: &[usize]) -> Result<Parts, SqlError> {
     let recursive = keyword(tokens.get(1)) == Keyword::RECURSIVE;
     let first = 1 + usize::from(recursive);
     let behind = |plain: &[TokenWithSpan], rest: &[TokenWithSpan]| {
@@ -264,7 +265,7 @@ fn without_changing_ctes(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<
         on_deep_stack(&part, || statement(&part, lines))
     };
     let (mut found, mut plain, mut at): (Vec<Changing>, Vec<TokenWithSpan>, usize) = (vec![], vec![], first);
-    let (mut has_changes, only_subqueries, mut repeated) = (false, !has_changing_cte(tokens), vec![]);
+    let (mut has_changes, only_subqueries, mut locked) = (false, !has_changing_cte(tokens), vec![]);
     loop {
         let end = || SqlError::at("expected a CTE", tokens[at.min(tokens.len() - 1)].span.start);
         let Some(Token::Word(name)) = tokens.get(at).map(|token| &token.token) else { return Err(end()) };
@@ -289,14 +290,17 @@ fn without_changing_ctes(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<
             plain.extend(comma.clone());
             plain.extend_from_slice(&tokens[at..=close]);
             let evaluation = if only_subqueries { among_locking_subqueries } else { among_changes };
-            let part = |statement| Changing { name: fold(&name.value, name.quote_style), columns: vec![], statement };
-            match evaluation(&name.value, body, &tokens[close + 1..]) {
-                Evaluation::InReader => {}
-                Evaluation::Repeated => repeated.push(part(behind(&plain, &all_of(tokens[at].clone()))?)),
-                Evaluation::Once => {
-                    found.push(part(behind(&plain, &all_of(tokens[at].clone()))?));
-                    plain.truncate(before);
+            let query = || behind(&plain, &all_of(tokens[at].clone()));
+            let runs_once = match evaluation(&name.value, body, &tokens[close + 1..]) {
+                Evaluation::OnceIfVolatile => {
+                    locked.push(LockedCte { place: parts, query: query()? });
+                    volatile.contains(&(locked.len() - 1))
                 }
+                other => other == Evaluation::Once,
+            };
+            if runs_once {
+                found.push(Changing { name: fold(&name.value, name.quote_style), columns: vec![], statement: query()? });
+                plain.truncate(before);
             }
         }
         // Under its own name, the part would hide a table from earlier CTEs.
@@ -314,12 +318,12 @@ fn without_changing_ctes(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Result<
         let with = if plain.is_empty() { &[][..] } else { &tokens[..first] };
         let Parts { first, last, .. } = without_locking_subqueries(&[with, &plain[..], &tokens[at..]].concat(), lines)?;
         found.extend(first);
-        return Ok(Parts { first: found, last, repeated });
+        return Ok(Parts { first: found, last, locked });
     }
     if !has_changes {
         return Err(SqlError::unsupported("a data-modifying CTE below the top level").placed(tokens[0].span.start));
     }
-    Ok(Parts { first: found, last: behind(&plain, &tokens[at..])?, repeated })
+    Ok(Parts { first: found, last: behind(&plain, &tokens[at..])?, locked })
 }
 
 #[cfg(test)]

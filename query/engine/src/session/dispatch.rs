@@ -180,8 +180,8 @@ impl Dispatcher {
         if let Some(cached) = &self.cached {
             return self.invoke(cached, cancel, progress, out);
         }
-        if let Some(parts) = stoa_sql::internal::parts_of(statement)? {
-            return self.run_with_changes(&parts, cancel, progress, out);
+        if let Some(parts) = stoa_sql::internal::parts_of(statement, &[])? {
+            return self.run_with_changes((statement, &parts), cancel, progress, out);
         }
         if self.execute_with_files(statement, cancel, progress, out)? {
             return Ok(());
