@@ -25,10 +25,11 @@ WARM_UP_RUNS = 2
 
 
 class SetUp(shapes.Stoa):
-    def __init__(self, args: argparse.Namespace, name: str, binary: str, options: list[str], tables: dict[str, pathlib.Path]) -> None:
+    def __init__(self, args: argparse.Namespace, name: str, binary: str, options: list[str], tables: dict[str, pathlib.Path],
+                 first_run: str | None = None) -> None:
         data = args.work / f"paired-{name}"
         super().__init__(args, data if args.reuse else shapes.fresh(data))
-        self.stoa, self.first_run = binary, args.first_run
+        self.stoa, self.first_run = binary, first_run
         self.options += options
         for table, file in () if args.reuse else tables.items():
             load = f"CREATE TABLE {table} AS SELECT * FROM read_parquet('{file}'); OPTIMIZE TABLE {table}"
@@ -60,8 +61,8 @@ def main() -> None:
     parser.add_argument("--first-run", choices=["plan", "process"])
     args = parser.parse_args()
     tables, queries = shapes.open_suite(args.suite, args.scale, args.work)
-    pair = [SetUp(args, "measured", args.stoa, ["--compatibility", "mysql"] * args.mysql, tables),
-            SetUp(args, "baseline", args.baseline or args.stoa, [], tables)]
+    pair = [SetUp(args, "measured", args.stoa, ["--compatibility", "mysql"] * args.mysql, tables, args.first_run),
+            SetUp(args, "baseline", args.baseline or args.stoa, [], tables, args.first_run)]
     print("| Query | Measured, ms | Baseline, ms | Ratio |\n|---|---:|---:|---:|")
     results = []
     for name, text in queries.items():
