@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use stoa_backup::internal::{Anchor, Archiver, Demand, Followed, LeafRequest, Target};
 use stoa_catalog::internal::{Archive, ArchiveChange, Metadata, Proposal, SupplementChange};
-use stoa_catalog::{Catalog, FeatureLevel, LeafState, NodeId};
+use stoa_catalog::{Catalog, FeatureLevel, LeafState, NodeId, PartitionChange};
 use stoa_columnstore::Clock;
 use stoa_engine::internal::Archives;
 use stoa_engine::{Error, Result};
@@ -32,8 +32,14 @@ const PATIENCE: Duration = Duration::from_secs(30);
 #[derive(Default)]
 pub(crate) struct Archivers {
     running: Mutex<Running>,
-    /// The rounds that moves of masters wait for, by storage name and ordinal.
-    moves: Mutex<BTreeMap<(String, u32), (u64, Instant)>>,
+    moves: Mutex<Vec<AwaitedMove>>,
+}
+
+/// A move of a master, and the round of the archive that must end before it.
+struct AwaitedMove {
+    change: PartitionChange,
+    round: u64,
+    since: Instant,
 }
 
 #[derive(Default)]
@@ -77,6 +83,7 @@ impl Archivers {
         let Running { term, by_timeline: running } = &mut *self.running.lock();
         let (now, archives) = (leader_term(&shared.admin), &shared.admin.metadata().supplement.archives);
         running.retain(|timeline, _| now == *term && archives.contains_key(timeline));
+        self.forget_moves(|_| now != *term);
         *term = now;
         for (timeline, archive) in archives.iter().filter(|_| now.is_some()) {
             let keep = Duration::from_secs(archive.keep);
@@ -118,17 +125,19 @@ impl Archivers {
     }
 
     /// Whether a partition may get a new master whose copy is in sync. Its log must begin before the end of the archive.
-    pub fn allows_move(&self, admin: &ClusterAdmin, stored: &str, ordinal: u32) -> bool {
-        let Some(archiver) = self.of(admin, stored) else { return true };
-        let (mut moves, place) = (self.moves.lock(), (stored.to_owned(), ordinal));
-        moves.retain(|_, (_, since)| since.elapsed() < 2 * PATIENCE);
-        let (round, since) = *moves.entry(place.clone()).or_insert_with(|| (archiver.request(Demand::Head), Instant::now()));
-        (archiver.has_ended(round) || since.elapsed() > PATIENCE) && moves.remove(&place).is_some()
+    pub fn allows_move(&self, admin: &ClusterAdmin, change: &PartitionChange) -> bool {
+        let Some(archiver) = self.of(admin, &change.database) else { return true };
+        let mut moves = self.moves.lock();
+        let at = moves.iter().position(|awaited| awaited.change == *change).unwrap_or_else(|| {
+            moves.push(AwaitedMove { change: change.clone(), round: archiver.request(Demand::Head), since: Instant::now() });
+            moves.len() - 1
+        });
+        archiver.has_ended(moves[at].round) || moves[at].since.elapsed() > PATIENCE
     }
 
-    /// Forgets the rounds of abandoned moves. A later move may go to a newer copy, which needs a later round.
-    pub fn forget_moves(&self, stored: &str, is_abandoned: impl Fn(u32) -> bool) {
-        self.moves.lock().retain(|(name, ordinal), _| name != stored || !is_abandoned(*ordinal));
+    /// Forgets moves that were made or abandoned. A later move may go to a newer copy, which needs a later round.
+    pub fn forget_moves(&self, is_over: impl Fn(&PartitionChange) -> bool) {
+        self.moves.lock().retain(|awaited| !is_over(&awaited.change));
     }
 
     /// Brings all archives up to date before a leaf leaves, so that another one continues their REFERENCE tables.

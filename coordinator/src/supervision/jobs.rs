@@ -1,7 +1,7 @@
 //! The steps of rebalancing jobs, which the leader takes as masters report.
 
 use stoa_catalog::decisions::{self, in_sync, moves, steps};
-use stoa_catalog::{Catalog, Command, LeafState, NodeId};
+use stoa_catalog::{Catalog, Command, LeafState, NodeId, PartitionChange};
 use stoa_engine::Result;
 
 use super::{Watch, log, thread};
@@ -10,8 +10,10 @@ impl Watch {
     /// Does what is next for jobs, of partitions whose master has just reported.
     pub(super) fn move_copies(&self, master: NodeId) -> Result<()> {
         let admin = &self.shared.admin;
-        let returns = admin.catalog().leaves.get(&master).is_none_or(|leaf| leaf.state == LeafState::Offline);
-        if returns || admin.catalog().databases.values().all(|database| database.job.is_none()) {
+        let before = admin.catalog();
+        admin.archivers.forget_moves(|change| before.databases.get(&change.database).is_none_or(|own| own.job.is_none()));
+        let returns = before.leaves.get(&master).is_none_or(|leaf| leaf.state == LeafState::Offline);
+        if returns || before.databases.values().all(|database| database.job.is_none()) {
             return Ok(());
         }
         admin.confirm()?;
@@ -22,9 +24,10 @@ impl Watch {
             let in_sync = |ordinal: u32, leaf: NodeId| in_sync(&catalog, &reports, name, ordinal, leaf);
             let mut moves = moves(&catalog, name, &steps, &in_sync);
             let reported = |ordinal: u32| database.partitions[ordinal as usize].copies.master == Some(master);
-            let leaves = |ordinal| moves.changes.iter().any(|own| own.partition == ordinal && own.copies.master != Some(master));
-            admin.archivers.forget_moves(name, |ordinal| {
-                (ordinal as usize) < database.partitions.len() && reported(ordinal) && !leaves(ordinal)
+            admin.archivers.forget_moves(|change| {
+                let is_reported =
+                    database.partitions.get(change.partition as usize).is_none_or(|own| own.copies.master == Some(master));
+                change.database == *name && is_reported && !moves.changes.contains(change)
             });
             let is_safe =
                 |change: &_| self.supervision().drop_checks.allow(&self.shared.leaves, &catalog, change, &moves.dropped);
@@ -33,10 +36,10 @@ impl Watch {
                     moves.changes.retain(|change| change.partition != ordinal);
                 }
             }
-            moves.changes.retain(|change| reported(change.partition) && is_safe(change));
-            moves.changes.retain(|change| {
-                change.copies.master == Some(master) || admin.archivers.allows_move(admin, name, change.partition)
-            });
+            let is_archived =
+                |change: &PartitionChange| change.copies.master == Some(master) || admin.archivers.allows_move(admin, change);
+            // A passed check counts only once, so it comes last.
+            moves.changes.retain(|change| reported(change.partition) && is_archived(change) && is_safe(change));
             moves.dropped.retain(|(ordinal, _)| moves.changes.iter().any(|change| change.partition == *ordinal));
             if moves.changes.is_empty() {
                 continue;
