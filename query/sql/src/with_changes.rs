@@ -53,6 +53,13 @@ enum Evaluation {
     OnceIfVolatile,
 }
 
+impl Evaluation {
+    /// That of a CTE whose rows a part locks.
+    fn under_locks(body: &[TokenWithSpan]) -> Evaluation {
+        if is_materialized(body) { Evaluation::Once } else { Evaluation::OnceIfVolatile }
+    }
+}
+
 fn changes(token: Option<&TokenWithSpan>) -> bool {
     matches!(keyword(token), Keyword::INSERT | Keyword::UPDATE | Keyword::DELETE | Keyword::MERGE | Keyword::REPLACE)
 }
@@ -122,9 +129,7 @@ fn without_locking_subqueries(tokens: &[TokenWithSpan], lines: &Lines<'_>) -> Re
 }
 
 fn is_materialized(query: &[TokenWithSpan]) -> bool {
-    query
-        .iter()
-        .any(|token| matches!(&token.token, Token::Word(word) if word.quote_style.is_none() && word.value == respelled::ONCE))
+    matches!(query.last().map(|last| &last.token), Some(Token::Word(word)) if word.quote_style.is_none() && word.value == respelled::ONCE)
 }
 
 /// Whether a part of a statement may read a table.
@@ -140,8 +145,8 @@ fn reads(name: &str, part: &[TokenWithSpan]) -> bool {
     })
 }
 
-/// Whether a part may lock the rows behind a CTE. FOR UPDATE does not cover the subqueries of conditions.
-fn locks_through(name: &str, part: &[TokenWithSpan]) -> bool {
+/// As [`reads`], without the subqueries of conditions, which FOR UPDATE does not cover.
+fn returns_rows_of(name: &str, part: &[TokenWithSpan]) -> bool {
     let (mut covered, mut at) = (vec![], 0);
     while let Some(token) = part.get(at) {
         covered.push(token.clone());
@@ -153,11 +158,31 @@ fn locks_through(name: &str, part: &[TokenWithSpan]) -> bool {
             at = close;
         }
     }
-    locks(part) && reads(name, &covered)
+    reads(name, &covered)
 }
 
-/// The CTEs after a CTE and then the main statement, each as its name and body.
-fn later_parts(mut rest: &[TokenWithSpan]) -> Vec<(Option<&str>, &[TokenWithSpan])> {
+/// A CTE or the main statement, as its name and body.
+type Part<'t> = (Option<&'t str>, &'t [TokenWithSpan]);
+
+/// The names of a CTE and of the plain CTEs that use it, also through each other.
+fn with_users<'t>(name: &'t str, later: &[Part<'t>], uses: fn(&str, &[TokenWithSpan]) -> bool) -> Vec<&'t str> {
+    let mut names = vec![name];
+    for (user, part) in later {
+        if !changes(part.first()) && !locks(part) && names.iter().any(|name| uses(name, part)) {
+            names.extend(user);
+        }
+    }
+    names
+}
+
+/// Whether a later part may lock the rows behind a CTE.
+fn is_locked(name: &str, later: &[Part<'_>]) -> bool {
+    let names = with_users(name, later, returns_rows_of);
+    later.iter().any(|(_, part)| locks(part) && names.iter().any(|name| returns_rows_of(name, part)))
+}
+
+/// The CTEs after a CTE and then the main statement.
+fn later_parts(mut rest: &[TokenWithSpan]) -> Vec<Part<'_>> {
     let mut parts = vec![];
     while rest.first().is_some_and(|first| first.token == Token::Comma)
         && let Some(open) = (0..rest.len()).find(|at| keyword(rest.get(*at)) == Keyword::AS).map(|at| at + 1)
@@ -173,36 +198,32 @@ fn later_parts(mut rest: &[TokenWithSpan]) -> Vec<(Option<&str>, &[TokenWithSpan
 
 /// How a plain CTE runs among changes. No plan is repeatable while other parts change its tables, so this depends on its readers.
 fn among_changes(name: &str, body: &[TokenWithSpan], rest: &[TokenWithSpan]) -> Evaluation {
-    let later: Vec<_> = later_parts(rest).into_iter().map(|(_, part)| part).collect();
-    let Some(last) = later.iter().rposition(|part| reads(name, part)) else { return Evaluation::InReader };
-    let depends_on_place = later[..last].iter().any(|part| reads(name, part) || changes(part.first()));
-    match later.iter().any(|part| locks_through(name, part)) {
-        true if is_materialized(body) => Evaluation::Once,
-        true if depends_on_place => Evaluation::OnceIfVolatile,
-        false if depends_on_place => Evaluation::Once,
-        _ => Evaluation::InReader,
+    let later = later_parts(rest);
+    let Some(last) = later.iter().rposition(|(_, part)| reads(name, part)) else { return Evaluation::InReader };
+    if is_locked(name, &later) {
+        Evaluation::under_locks(body)
+    } else if later[..last].iter().any(|(_, part)| reads(name, part) || changes(part.first())) {
+        Evaluation::Once
+    } else {
+        Evaluation::InReader
     }
 }
 
 /// How a plain CTE runs if locking subqueries may split its readers among several statements.
 fn among_locking_subqueries(name: &str, body: &[TokenWithSpan], rest: &[TokenWithSpan]) -> Evaluation {
-    let (mut later, mut names) = (later_parts(rest), vec![name]);
+    let mut later = later_parts(rest);
     let mut main = later.pop().map_or(vec![], |(_, main)| main.to_vec());
-    for (reader, part) in later {
-        if names.iter().any(|name| reads(name, part)) {
-            names.extend(reader);
-        }
-    }
+    let names = with_users(name, &later, reads);
     let mut readers: Vec<Vec<TokenWithSpan>> = vec![];
     while let Some(subquery) = locking_subquery(&main) {
         readers.push(main.drain(subquery.start + 1..subquery.end - 1).collect());
     }
     readers.push(main);
     readers.retain(|part| names.iter().any(|name| reads(name, part)));
-    let is_locked = readers.iter().any(|part| names.iter().any(|name| locks_through(name, part)));
+    later.extend(readers.iter().map(|part| (None, &part[..])));
     match readers.len() {
         ..=1 => Evaluation::InReader,
-        _ if is_locked && !is_materialized(body) => Evaluation::OnceIfVolatile,
+        _ if is_locked(name, &later) => Evaluation::under_locks(body),
         _ => Evaluation::Once,
     }
 }
@@ -290,7 +311,8 @@ fn without_changing_ctes(tokens: &[TokenWithSpan], lines: &Lines<'_>, volatile: 
             plain.extend(comma.clone());
             plain.extend_from_slice(&tokens[at..=close]);
             let evaluation = if only_subqueries { among_locking_subqueries } else { among_changes };
-            let query = || behind(&plain, &all_of(tokens[at].clone()));
+            // The text of a statement ends at its last token, and must include the body.
+            let query = || behind(&plain, &all_of(TokenWithSpan::new(tokens[at].token.clone(), tokens[close].span)));
             let runs_once = match evaluation(&name.value, body, &tokens[close + 1..]) {
                 Evaluation::OnceIfVolatile => {
                     locked.push(LockedCte { place: parts, query: query()? });
@@ -347,6 +369,22 @@ mod tests {
         for (from, parts) in [("c", 1), ("(SELECT * FROM c) d", 1), ("t WHERE x IN (SELECT x FROM c)", 2)] {
             let sql = format!("WITH c AS (SELECT x FROM t), l AS (SELECT x FROM {from} FOR UPDATE) SELECT * FROM c, l");
             assert_eq!(with_changes(&parse(&sql).unwrap()[0]).unwrap().unwrap().0.len(), parts, "{sql}");
+        }
+    }
+
+    #[test]
+    fn locks_reach_through_other_ctes() {
+        let cases = [
+            ("SELECT x FROM t", "SELECT x FROM a", 1),
+            ("SELECT x FROM t", "SELECT x FROM t WHERE x IN (SELECT x FROM a)", 2),
+            ("SELECT x FROM t WHERE EXISTS (WITH m AS MATERIALIZED (SELECT 1) SELECT * FROM m)", "SELECT x FROM a", 1),
+        ];
+        for (a, c, parts) in cases {
+            let locking = "(SELECT x FROM c FOR UPDATE)";
+            for rest in [format!(", l AS {locking} SELECT * FROM a, l"), format!(" SELECT * FROM a, {locking} l")] {
+                let sql = format!("WITH a AS ({a}), c AS ({c}){rest}");
+                assert_eq!(with_changes(&parse(&sql).unwrap()[0]).unwrap().unwrap().0.len(), parts, "{sql}");
+            }
         }
     }
 }
