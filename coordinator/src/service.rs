@@ -252,7 +252,9 @@ impl PeerService for Coordinator {
 
     fn decide_with_warnings(&self, statement: &ForLeader, cancelled: &Cancelled) -> Result<(Decided, Vec<String>)> {
         // A leader that is stopping, is fenced or has lost its disk is about to be replaced, so the caller must retry.
-        if self.statements.closed() || !self.shared.admin.leads() || self.shared.admin.wait_for_clock().is_err() {
+        // One that was frozen learns only from the others that it was replaced.
+        let admin = &self.shared.admin;
+        if self.statements.closed() || !admin.leads() || admin.wait_for_clock().is_err() || admin.confirm().is_err() {
             return Ok((Decided::NotLeader, vec![]));
         }
         let store = Cluster::named(&statement.database, &statement.user, &self.shared);

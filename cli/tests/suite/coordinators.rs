@@ -86,6 +86,24 @@ fn any_coordinator_serves_and_a_minority_may_go() {
     assert_eq!(ok(&cluster, &address[1], "SHOW AGGREGATORS").lines().count(), 3);
 }
 
+/// The sender has reported an unknown outcome by then, and its user may have seen that nothing was done.
+#[test]
+fn a_leader_that_was_replaced_while_frozen_does_not_pass_a_statement_on() {
+    let cluster = Cluster::with(3, 1);
+    let frozen = leader(&cluster, &cluster.address(0));
+    let other = cluster.address((frozen + 1) % 3);
+    let peers = PeerPool::new(Io::start("test-io").unwrap(), Security::new(cluster.secret()));
+    let peer = peers.peer(&cluster.address(frozen)).unwrap();
+    cluster.signal(frozen, "STOP");
+    let forwarded = ForLeader { user: "root".into(), database: "stoa".into(), sql: "CREATE DATABASE late".into() };
+    let decided = std::thread::spawn(move || peer.decide(&forwarded, &Cancelled::default()));
+    wait_until("another coordinator leads", || leader(&cluster, &other) != frozen);
+    cluster.signal(frozen, "CONT");
+    let decided = decided.join().unwrap();
+    assert!(!matches!(decided, Ok(Decided::Done { .. })), "{decided:?}");
+    ok(&cluster, &other, "CREATE DATABASE late");
+}
+
 /// What was made or allowed through one coordinator is there at once through another one.
 #[test]
 fn coordinators_know_what_was_done_through_others() {

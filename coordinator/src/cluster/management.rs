@@ -175,6 +175,9 @@ impl ClusterStore for Cluster {
         cancel: &CancelToken,
         warnings: &mut Vec<String>,
     ) -> Result<Option<(Outcome, Option<u64>)>> {
+        if self.must_lead()? {
+            return Ok(None);
+        }
         let statement =
             ForLeader { user: self.user.clone(), database: self.database.clone(), sql: self.with_limits(sql, cancel) };
         // Only the leader knows whether it has committed, so it enforces the timeout.

@@ -155,6 +155,12 @@ impl Cluster {
         Cluster::named("", user, shared).with_principal(Arc::new(Principal::forwarded()))
     }
 
+    /// Whether the statement was forwarded here, which is an error if this coordinator no longer leads. Its sender may have reported an
+    /// unknown outcome long ago, so it must not reach a later leader.
+    fn must_lead(&self) -> Result<bool> {
+        if self.principal.is_forwarded() { self.shared.admin.confirm().map(|()| true) } else { Ok(false) }
+    }
+
     /// The same database for the session of a principal.
     pub(crate) fn with_principal(self, principal: Arc<Principal>) -> Cluster {
         Cluster { principal, ..self }

@@ -330,7 +330,7 @@ impl Store for Cluster {
     }
 
     fn begin_ddl(&self, cancel: &CancelToken) -> Result<Option<Arc<dyn Store>>> {
-        if !self.has_typed_ddl() {
+        if !self.has_typed_ddl() || self.must_lead()? {
             return Ok(None);
         }
         let lease = LeaderLease::begin(&self.shared.admin, &self.user, cancel)?;
