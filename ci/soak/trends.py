@@ -1,8 +1,10 @@
 """Samples of resources and latency outside disturbances, and whether they level off."""
 
 import os
+import random
 import threading
 import time
+import zlib
 from collections import defaultdict
 from contextlib import suppress
 from pathlib import Path
@@ -23,15 +25,20 @@ TOLERANCES = {
     "p50 ms": (1.30, 5),
     "p99 ms": (2.00, 50),
 }
-QUANTILES = {"p50 ms": 0.5, "p99 ms": 0.99}
+# Tables flush at about the same time, and replaced files stay for some seconds. A high quantile of files would depend on the share of samples
+# that fall into these bursts, whereas a leak also raises the median.
+QUANTILES = {"files": 0.5, "p50 ms": 0.5, "p99 ms": 0.99, "probe ms": 0.5}
 # A leaf needs less while it has no masters, so a median would depend on the faults.
 RESOURCE_QUANTILE = 0.9
 # A shorter run is still warming up in its middle third.
 JUDGED_MINUTES = 30
 INTERVAL = 2
+# Listing the archive takes seconds of CPU time in the process of the clients, and no other sample is taken meanwhile.
+ARCHIVE_INTERVAL = 60
 # The leader runs the pipelines, the TTL and the archive, so its samples are compared only with each other.
 LEADING = " leading"
 MIB = 1 << 20
+PROBE_DATA = random.Random(0).randbytes(1 << 16).hex().encode()
 
 Series = list[tuple[float, float]]
 
@@ -48,6 +55,13 @@ def measure(member: Member) -> dict[str, float]:
     return own | {"files": len(sizes), "data MiB": sum(sizes) / MIB}
 
 
+def measure_machine() -> dict[str, float]:
+    """The CPU time of fixed work. It tells a slower machine from a slower cluster."""
+    began = time.thread_time()
+    zlib.compress(PROBE_DATA)
+    return {"probe ms": 1000 * (time.thread_time() - began)}
+
+
 def summarize(quantity: str, values: list[float]) -> float | None:
     if not values:
         return None
@@ -61,18 +75,19 @@ class Trends:
         self.archive_listed = 0.0
 
     def sample(self, observer: Observer) -> None:
-        now, found = time.time(), {}
+        now = time.time()
         if not self.cluster.journal.is_calm(now):
             observer.close()
             return
         observer.connect()
-        leader = observer.leader()
+        leader, found = observer.leader(), {"machine": measure_machine()}
         for member in self.cluster.members:
             # A fault may begin meanwhile.
             with suppress(FileNotFoundError, ProcessLookupError, KeyError):
                 found[member.name + LEADING * (member is leader)] = measure(member)
-        if now > self.archive_listed + 10 * INTERVAL:
-            self.archive_listed, sizes = now, self.archive.sizes()
+        if now > self.archive_listed + ARCHIVE_INTERVAL:
+            sizes = self.archive.sizes()
+            self.archive_listed = time.time()
             found["archive"] = {"files": len(sizes), "data MiB": sum(sizes) / MIB}
         if self.cluster.journal.is_calm(now):
             for subject, quantities in found.items():
@@ -100,10 +115,10 @@ class Trends:
         lines, failures = [f"{'':22}{'':12}{'first':>9}{'middle':>9}{'last':>9}{'limit':>9}"], []
         for (subject, quantity), series in sorted(self.series.items(), key=lambda item: ("ms" in item[0][1], item[0][0])):
             thirds = [summarize(quantity, [value for at, value in series if (at - start) // third == part]) for part in range(3)]
-            (factor, slack), (_, middle, last) = TOLERANCES[quantity], thirds
-            limit = None if middle is None else middle * factor + slack
+            tolerance, (_, middle, last) = TOLERANCES.get(quantity), thirds
+            limit = None if middle is None or tolerance is None else middle * tolerance[0] + tolerance[1]
             # The memory of a restarted node depends on the time of its last restart.
-            if not is_long or (quantity == "RSS MiB" and subject.removesuffix(LEADING) not in SURVIVORS):
+            if not is_long or tolerance is None or (quantity == "RSS MiB" and subject.removesuffix(LEADING) not in SURVIVORS):
                 verdict = "not judged"
             elif limit is None or last is None:
                 verdict = "not judged" if subject.startswith("coordinator") else "NO SAMPLES"
