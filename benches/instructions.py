@@ -82,7 +82,7 @@ def compare(counts: Counts, recorded: Counts) -> bool:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--stoa", type=pathlib.Path, help="a release build of this checkout, to count queries")
+    parser.add_argument("--stoa", type=pathlib.Path, help="a dist build of this checkout, to count queries")
     parser.add_argument("--record", action="store_true", help="make these counts the baseline")
     args = parser.parse_args()
     with tempfile.TemporaryDirectory() as work:
