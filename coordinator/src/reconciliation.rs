@@ -20,6 +20,7 @@ use stoa_engine::Result;
 use stoa_rpc::internal::PurgedDatabase;
 use stoa_rpc::leaf::{Change, REFERENCE};
 
+use crate::admin::send_changes;
 use crate::cluster::Shared;
 
 /// The pause between searches doubles from the first to the second. A missed drop or a returning leaf resets it.
@@ -160,7 +161,7 @@ fn delete(shared: &Shared, catalog: &Catalog, address: &str, tables: &Tables) ->
             leaf.drop_stale(database, &def.name, def.version())?;
         } else {
             // Older leaves drop by name alone, but the names in the recycle bin are never reused.
-            leaf.change(Change::DropTable { database: database.clone(), table: def.name.clone() })?;
+            send_changes(admin, (address, &*leaf), &[Change::DropTable { database: database.clone(), table: def.name.clone() }])?;
         }
         tracing::info!(leaf = address, database, table = def.name, "deleted a table that the catalog no longer has");
     }

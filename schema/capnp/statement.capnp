@@ -203,6 +203,21 @@ struct ResyncReply {
   }
 }
 
+# Asks for a DropTicket. If the last request had another term, all earlier tickets become void.
+struct DropTicketRequest {
+  term @0 :UInt64;           # the Raft term in which the caller leads
+}
+
+struct DropTicket {
+  number @0 :UInt64;
+}
+
+# A drop by name, or the creation that follows it. The leaf refuses it if the ticket is void. The reply is empty.
+struct TicketedChange {
+  ticket @0 :UInt64;
+  change @1 :Leaf.Change;
+}
+
 # Deletes the copies of a database that were created before its purge.
 struct DropPurged {
   database @0 :Text;

@@ -5,11 +5,14 @@ use std::process::Output;
 use std::time::{Duration, Instant};
 
 use stoa_client::{Cancelled, Client, Login, Options, Security};
+use stoa_exec::{CancelToken, Settings};
+use stoa_rpc::leaf::{Change, LeafService};
 use stoa_rpc::peer::{Decided, ForLeader};
 use stoa_rpc::{Io, PeerPool};
-use stoa_testing::{satisfies, wait_until};
+use stoa_testing::{let_time_pass, satisfies, wait_until};
 
 use crate::binary::stoa;
+use crate::leaves::Leaves;
 use crate::nodes::{Cluster, Node, succeeded, text};
 
 fn sql(cluster: &Cluster, addresses: &str, sql: &str) -> Output {
@@ -102,6 +105,51 @@ fn a_leader_that_was_replaced_while_frozen_does_not_pass_a_statement_on() {
     let decided = decided.join().unwrap();
     assert!(!matches!(decided, Ok(Decided::Done { .. })), "{decided:?}");
     ok(&cluster, &other, "CREATE DATABASE late");
+}
+
+/// CREATE DATABASE first drops what the leaves have under the name, one leaf after the other.
+#[test]
+fn a_leader_that_was_replaced_while_frozen_does_not_drop_the_database_of_its_successor() {
+    let cluster = Cluster::with(3, 2);
+    let frozen = leader(&cluster, &cluster.address(0));
+    let other = cluster.address((frozen + 1) % 3);
+    let client = cluster.client_at(vec![cluster.address(frozen)]);
+    cluster.signal_all(&[3, 4], "STOP");
+    std::thread::scope(|scope| {
+        let late = scope.spawn(|| client.query("CREATE DATABASE d").map(drop));
+        let_time_pass("the statement reaches the first leaf", Duration::from_millis(300));
+        cluster.signal(frozen, "STOP");
+        cluster.signal_all(&[3, 4], "CONT");
+        wait_until("another coordinator leads", || leader(&cluster, &other) != frozen);
+        ok(&cluster, &other, "CREATE DATABASE d REDUNDANCY 1; CREATE TABLE d.t (a BIGINT, SHARD KEY (a))");
+        ok(&cluster, &other, "INSERT INTO d.t SELECT * FROM generate_series(1, 100)");
+        cluster.signal(frozen, "CONT");
+        assert!(late.join().unwrap().is_err());
+    });
+    assert_eq!(ok(&cluster, &other, "SELECT count(*) AS n FROM d.t"), "n\n100\n");
+}
+
+/// The former leader was frozen after it had confirmed its leadership.
+#[test]
+fn a_leaf_refuses_the_late_drop_of_a_former_leader() {
+    let folder = tempfile::tempdir().unwrap();
+    let cluster = Leaves::start(folder.path(), 1, 1, &Settings::default(), &stoa_columnstore::Options::default());
+    let (leaf, cancel) = (&cluster.nodes[0].1, CancelToken::default());
+    let run =
+        |sql: &str| cluster.session.run(sql, &cancel, &Default::default(), &mut |_| Ok::<(), stoa_engine::Error>(())).unwrap();
+    let table = |name: &str| Change::DropTable { database: "stoa".into(), table: name.into() };
+    for (statement, late) in [
+        ("CREATE TABLE t (a BIGINT)", table("t")),
+        ("CREATE TABLE u AS SELECT 1 AS a", table("u")),
+        ("CREATE REFERENCE TABLE r (a BIGINT PRIMARY KEY)", table("r")),
+        ("ALTER TABLE u RENAME TO v", table("v")),
+        ("CREATE DATABASE d REDUNDANCY 1", Change::DropDatabase("d".into())),
+    ] {
+        let ticket = leaf.drop_ticket(0).unwrap();
+        run(statement);
+        let refusal = leaf.change_with_ticket(ticket, late).expect_err(statement);
+        assert!(refusal.message.contains("the leader has changed"), "{statement}: {refusal}");
+    }
 }
 
 /// What was made or allowed through one coordinator is there at once through another one.

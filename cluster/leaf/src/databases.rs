@@ -317,7 +317,12 @@ impl Databases {
 
     /// The data directory of a partition that the catalog does not have here yet, or that of the REFERENCE tables.
     pub fn without_role(&self, name: &str, ordinal: u32) -> Result<Arc<Database>> {
-        if ordinal == REFERENCE { Ok(self.parts(name)?.reference) } else { self.copy(name, ordinal)?.without_role() }
+        if ordinal != REFERENCE {
+            return self.copy(name, ordinal)?.without_role();
+        }
+        let parts = self.parts(name)?;
+        parts.partitions.values().try_for_each(|copy| copy.without_role().map(drop))?;
+        Ok(parts.reference)
     }
 
     /// Gives a copy up, if the catalog does not have it.

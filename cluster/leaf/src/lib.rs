@@ -34,6 +34,7 @@ mod decisions;
 mod deletion;
 mod departure;
 mod destination;
+mod drop_tickets;
 mod files;
 mod heartbeat;
 mod identity;
@@ -93,6 +94,7 @@ use catalog_backup::CatalogBackup;
 pub use catalog_backup::kept_catalog;
 use databases::Databases;
 use decisions::Decisions;
+use drop_tickets::DropTickets;
 use heartbeat::Heard;
 use identity::LeafIdentity;
 pub use partition::parse_folder;
@@ -135,6 +137,7 @@ pub struct Leaf {
     identity: Arc<LeafIdentity>,
     databases: Databases,
     decisions: Decisions,
+    drop_tickets: DropTickets,
     runner: Arc<Runner>,
     /// Leads to the other copies of partitions.
     sender: Arc<ReplicaSender>,
@@ -181,6 +184,7 @@ impl Leaf {
             identity,
             databases,
             decisions: Decisions::default(),
+            drop_tickets: DropTickets::new(incarnation),
             runner,
             sender,
             repair,
@@ -300,6 +304,14 @@ impl LeafService for Leaf {
 
     fn receive(&self, query: u64, number: u32) -> Result<Box<dyn Delivery>> {
         self.runner.receive(query, number)
+    }
+
+    fn drop_ticket(&self, term: u64) -> Result<u64> {
+        Ok(self.drop_tickets.issue(term))
+    }
+
+    fn change_with_ticket(&self, ticket: u64, change: Change) -> Result<()> {
+        self.drop_tickets.redeem(ticket, || self.change(change))
     }
 
     fn drop_purged(&self, database: stoa_rpc::internal::PurgedDatabase<'_>) -> Result<()> {

@@ -14,6 +14,7 @@ use stoa_engine::{Error, Result};
 use stoa_rpc::leaf::{Change, LeafService, REFERENCE};
 use stoa_rpc::replication::Roster;
 
+use super::drops::{send_changes, take_ticket};
 use super::identity::assign;
 use super::moves::{is_online, retry_until_online};
 use super::reference::{has_all, has_dropped, is_same_table, not_for_long, reference_tables};
@@ -69,7 +70,7 @@ impl ClusterAdmin {
         for database in self.catalog().databases.values() {
             let name = database.name.to_lowercase();
             if held.iter().any(|held| held.name == name) {
-                leaf.change(Change::DropDatabase(name.clone()))?;
+                send_changes(self, (address, leaf), &[Change::DropDatabase(name.clone())])?;
             }
             leaf.change(Change::CreatePartitions { database: name, ordinals: vec![] })?;
         }
@@ -120,6 +121,8 @@ impl ClusterAdmin {
         if self.catalog().leaf(address).is_none_or(|(_, leaf)| is_online(leaf)) {
             return Ok(true);
         }
+        // A former leader must not drop what the leaf gets now.
+        take_ticket(self, &*self.leaves.leaf(address)?)?;
         self.give_reference(shared, address)?;
         let _changing = self.changing.lock();
         // Databases and tables may have been made meanwhile.
@@ -167,7 +170,7 @@ impl ClusterAdmin {
 
     /// A leaf takes part from now on.
     fn let_in(&self, address: &str) -> Result<()> {
-        self.bring_up_to_date(&*self.leaves.leaf(address)?)?;
+        self.bring_up_to_date(address, &*self.leaves.leaf(address)?)?;
         // What was done for it may have taken longer than a leaf may be silent.
         if let Some((id, _)) = self.catalog().leaf(address) {
             self.supervision.heard(id);
@@ -178,10 +181,10 @@ impl ClusterAdmin {
     }
 
     /// Has a leaf that was away drop the REFERENCE tables that were dropped meanwhile, and gives the others the definitions of now.
-    fn bring_up_to_date(&self, leaf: &dyn LeafService) -> Result<()> {
+    fn bring_up_to_date(&self, address: &str, leaf: &dyn LeafService) -> Result<()> {
         let (held, doubts) = (leaf.holdings()?, leaf.in_doubt()?);
         // What is not in the catalog after that was dropped, and not made meanwhile by another coordinator that leads.
-        self.confirm()?;
+        take_ticket(self, leaf)?;
         let catalog = self.catalog();
         for copy in held.copies.iter().filter(|copy| copy.ordinal == REFERENCE) {
             let Some(known) = catalog.databases.get(&copy.database) else { continue };
@@ -190,7 +193,8 @@ impl ClusterAdmin {
                 // The table may have been published or renamed, or replaced with a sharded one.
                 let continued = reference_tables(known).find(|def| is_same_table(def, &held));
                 match continued.or_else(|| known.tables.get(&table.to_lowercase()).map(stoa_catalog::Definition::table)) {
-                    None => leaf.change(Change::DropTable { database, table }).map_err(|failure| not_for_long(failure.into()))?,
+                    None => send_changes(self, (address, leaf), &[Change::DropTable { database, table }])
+                        .map_err(|failure| not_for_long(failure.into()))?,
                     // With a transaction in doubt the change would wait for it: the leaf gets the definition when the table is used.
                     Some(def) if held.version() < def.version() && !doubts.iter().any(|one| one.ordinal == REFERENCE) => {
                         let _ = leaf.change(Change::AlterTable { database, definition: encode_definition(def) });

@@ -6,6 +6,7 @@
 pub(crate) mod commands;
 mod coordinators;
 pub(crate) mod departures;
+mod drops;
 mod feature_level;
 pub(crate) mod fencing;
 pub(crate) mod freshness;
@@ -50,6 +51,7 @@ use crate::cluster::{self, DdlLeases};
 use crate::membership::consensus_error;
 use crate::processes::Processes;
 use crate::supervision::Supervision;
+pub(crate) use drops::send_changes;
 pub(crate) use moves::drop_copy;
 pub(crate) use table_index::TableClass;
 
@@ -287,8 +289,8 @@ impl ClusterAdmin {
             let leaf = self.leaves.leaf(address)?;
             let ordinals = placement.get(address).cloned().unwrap_or_default();
             // A database of this name may have been dropped while the leaf was away.
-            leaf.change(Change::DropDatabase(key.clone()))?;
-            leaf.change(Change::CreatePartitions { database: key.clone(), ordinals })?;
+            let changes = [Change::DropDatabase(key.clone()), Change::CreatePartitions { database: key.clone(), ordinals }];
+            send_changes(self, (address, &*leaf), &changes)?;
         }
         self.membership.change(&command)?;
         self.order(&placed.leaves)?;
@@ -331,7 +333,8 @@ impl ClusterAdmin {
         let leaves = view_of(&self.catalog(), name)?.leaves;
         self.change(&Command::DropDatabase(name.to_owned()))?;
         for address in leaves {
-            if self.leaves.leaf(&address).and_then(|leaf| leaf.change(Change::DropDatabase(name.to_lowercase()))).is_err() {
+            let change = Change::DropDatabase(name.to_lowercase());
+            if self.leaves.leaf(&address).and_then(|leaf| send_changes(self, (&address, &*leaf), &[change])).is_err() {
                 self.has_missed_drop.store(true, Ordering::Relaxed);
             }
         }

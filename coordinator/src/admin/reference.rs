@@ -21,8 +21,8 @@ use stoa_rpc::replication::Holdings;
 use stoa_rpc::{Cause, FailureKind};
 use stoa_sql::quote_identifier;
 
-use super::ClusterAdmin;
 use super::moves::is_online;
+use super::{ClusterAdmin, send_changes};
 use crate::cluster::{Cluster, Shared};
 
 /// For how long a table is read again when leaves fail: others may be needed that cannot come back meanwhile.
@@ -214,7 +214,7 @@ fn copy(shared: &Shared, database: &str, def: &TableDef, (address, leaf): (&str,
     for one in leaf.in_doubt()?.iter().filter(|one| (one.database.as_str(), one.ordinal) == (database, REFERENCE)) {
         leaf.resolve(database, REFERENCE, one.transaction, None)?;
     }
-    define(shared, database, def, leaf)?;
+    define(shared, database, def, (address, leaf))?;
     let emptied = leaf.begin_transaction(TransactionSetup {
         transaction: shared.numbers.next(shared.admin.node()),
         database: database.to_owned(),
@@ -238,14 +238,13 @@ fn copy(shared: &Shared, database: &str, def: &TableDef, (address, leaf): (&str,
 }
 
 /// The leaf has a table of this version, or of a later one; what is in it does not matter.
-fn define(shared: &Shared, database: &str, def: &TableDef, leaf: &dyn LeafService) -> Result<()> {
+fn define(shared: &Shared, database: &str, def: &TableDef, (address, leaf): (&str, &dyn LeafService)) -> Result<()> {
     let (database, definition) = (database.to_owned(), encode_definition(def));
     match leaf.change(Change::AlterTable { database: database.clone(), definition: definition.clone() }) {
         Err(failure) if failure.kind == FailureKind::User => {
             // It has none of that name, or one that was dropped.
-            shared.admin.confirm()?;
-            leaf.change(Change::DropTable { database: database.clone(), table: def.name.clone() })?;
-            Ok(leaf.change(Change::CreateTable { database, definition })?)
+            let drop = Change::DropTable { database: database.clone(), table: def.name.clone() };
+            Ok(send_changes(&shared.admin, (address, leaf), &[drop, Change::CreateTable { database, definition }])?)
         }
         done => Ok(done?),
     }

@@ -17,7 +17,7 @@ use stoa_rpc::backup::BackupPlace;
 use stoa_rpc::leaf::{Change, REFERENCE};
 use stoa_rpc::{Cause, Failure, FailureKind};
 
-use super::{ClusterAdmin, freshness, invalid, usual_placement, view};
+use super::{ClusterAdmin, freshness, invalid, send_changes, usual_placement, view};
 use crate::CLUSTER;
 use crate::cluster::{Cluster, Shared, at, in_parallel};
 
@@ -113,11 +113,9 @@ pub(crate) fn purge_abandoned_restores(admin: &ClusterAdmin) {
 
 /// What a restore that failed has left goes; what stays is gone over when a database of that name is made.
 fn give_up_on_leaves(admin: &ClusterAdmin, name: &str) {
-    if admin.catalog().database(name).is_ok() {
-        return;
-    }
     for leaf in admin.catalog().leaves.values().filter(|leaf| leaf.state == LeafState::Online) {
-        let _ = admin.leaves.leaf(&leaf.address).and_then(|l| l.change(Change::DropDatabase(name.to_lowercase())));
+        let (address, change) = (&leaf.address, Change::DropDatabase(name.to_lowercase()));
+        let _ = admin.leaves.leaf(address).and_then(|leaf| send_changes(admin, (address, &*leaf), &[change]));
     }
 }
 
@@ -171,8 +169,8 @@ impl ClusterAdmin {
         cancel: &CancelToken,
     ) -> std::result::Result<(), Failure> {
         let (leaf, name) = (self.leaves.leaf(address)?, planned.name.to_lowercase());
-        leaf.change(Change::DropDatabase(name.clone()))?;
-        leaf.change(Change::CreatePartitions { database: name.clone(), ordinals: ordinals.to_vec() })?;
+        let create = Change::CreatePartitions { database: name.clone(), ordinals: ordinals.to_vec() };
+        send_changes(self, (address, &*leaf), &[Change::DropDatabase(name.clone()), create])?;
         let reference = planned.tables.values().any(|definition| definition.table().reference).then_some(REFERENCE);
         progress.add_total((ordinals.len() + usize::from(reference.is_some())) as u64);
         for ordinal in ordinals.iter().copied().chain(reference) {

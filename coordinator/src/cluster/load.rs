@@ -77,7 +77,7 @@ impl Cluster {
         let def = self.newest(def);
         let claim = self.shared.admin.claim(&self.database, &def.name)?;
         let begin = || ClusterRows::begin(self, self.ticket(), self.create_on_leaves(&def)?, Arc::new(def.clone()), home);
-        Ok(self.shared.retry_limit.retry(&CancelToken::default(), begin)?.creating(self.shared.admin.clone(), claim))
+        Ok(super::retry_as_leader(&self.shared, begin)?.creating(self.shared.admin.clone(), claim))
     }
 
     /// Begins a load into an existing table.
@@ -158,13 +158,6 @@ impl ClusterRows {
         senders.start(&self.transaction, &self.def, &places, form)?;
         for (_, table) in key_tables::of(self.transaction.database(), &self.def)? {
             senders.start(&self.transaction, &table, &places, form)?;
-        }
-        if let Some((admin, _)) = &self.creates {
-            // Another leader may have given the name to another table meanwhile.
-            admin.confirm()?;
-            if admin.database(&self.database)?.tables.contains_key(&self.def.name.to_lowercase()) {
-                return Err(stoa_columnstore::Error::AlreadyExists(self.def.name.clone()).into());
-            }
         }
         self.senders = Some(senders);
         Ok(())
@@ -321,8 +314,15 @@ impl Rows for ClusterRows {
         // Unlike `loads`, these include the copies that received no rows.
         let copies = if def.reference { transaction.homes(&def)? } else { vec![] };
         loads.iter().for_each(|(place, _)| transaction.note_load(place.clone()));
-        let committed = transaction.stage(&cancel).and_then(|()| Box::new(transaction).commit(&CancelToken::default()));
-        committed.map_err(aborted)?;
+        transaction.stage(&cancel).map_err(aborted)?;
+        if let Some((admin, _)) = &creates {
+            // The rows may have gone to a table that another leader has created under this name.
+            admin.confirm()?;
+            if admin.database(&database)?.tables.contains_key(&def.name.to_lowercase()) {
+                return Err(stoa_columnstore::Error::AlreadyExists(def.name.clone()).into());
+            }
+        }
+        Box::new(transaction).commit(&CancelToken::default()).map_err(aborted)?;
         if let Some((admin, _claim)) = creates {
             // A joining leaf gets only the tables that are in the catalog.
             let _steady = def.reference.then(|| admin.steady());

@@ -50,12 +50,13 @@ use parking_lot::Mutex;
 use stoa_columnstore::{Clock, TableDef, encode_definition};
 use stoa_engine::internal::{AuthContext, Principal};
 use stoa_engine::{Error, History, Plans, Result, RetryLimit, Sequences};
-use stoa_exec::{Admission, Settings};
+use stoa_exec::{Admission, CancelToken, Settings};
 use stoa_rpc::leaf::Change;
 use stoa_rpc::{Failure, FailureKind, LeafPool};
 
 use crate::ClusterAdmin;
 use crate::admin::departures::Ticket;
+use crate::admin::send_changes;
 pub(crate) use backup::backup;
 pub(crate) use client_transactions::ClientTransactions;
 pub use database::Database;
@@ -224,16 +225,16 @@ impl Cluster {
     /// Sends the leaves the definition of a table. A leaf that does not answer gets it with the next statement that uses the table there.
     pub(crate) fn send_definition(&self, def: &TableDef) -> Result<()> {
         let change = Change::AlterTable { database: self.storage_name()?, definition: encode_definition(def) };
-        Ok(self.on_leaves(&self.view()?.leaves, &change)?)
+        Ok(self.on_leaves(&self.view()?.leaves, &[change])?)
     }
 
-    /// Does a change on leaves, again while transactions are about to commit there.
-    fn on_leaves(&self, leaves: &[String], change: &Change) -> std::result::Result<(), Failure> {
+    /// Does changes on leaves, again while transactions are about to commit there.
+    fn on_leaves(&self, leaves: &[String], changes: &[Change]) -> std::result::Result<(), Failure> {
         let done = in_parallel(leaves, |address| {
             let leaf = self.shared.leaves.leaf(address)?;
             let mut tries = 1;
             loop {
-                match leaf.change(change.clone()) {
+                match send_changes(&self.shared.admin, (address, &*leaf), changes) {
                     Err(failure) if failure.kind == FailureKind::Conflict && tries < CHANGE_TRIES => {
                         std::thread::sleep(Duration::from_millis(50));
                         tries += 1;
@@ -264,9 +265,9 @@ impl Cluster {
         }
         self.send_renamed(&def.name)?;
         // A table of an earlier try may have another definition.
-        self.on_leaves(&database.leaves, &Change::DropTable { database: database.name.clone(), table: def.name.clone() })?;
-        let definition = encode_definition(def);
-        self.on_leaves(&database.leaves, &Change::CreateTable { database: database.name.clone(), definition })?;
+        let drop = Change::DropTable { database: database.name.clone(), table: def.name.clone() };
+        let create = Change::CreateTable { database: database.name.clone(), definition: encode_definition(def) };
+        self.on_leaves(&database.leaves, &[drop, create])?;
         let now = self.view()?;
         if def.reference && now.reference != database.reference {
             return Err(Error::retryable(format!(
@@ -281,4 +282,12 @@ impl Cluster {
         }
         Ok(database)
     }
+}
+
+/// Retries a step of a statement that only the leader can complete, until this coordinator has lost the leadership.
+fn retry_as_leader<T>(shared: &Shared, mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
+    shared.retry_limit.retry(&CancelToken::default(), || match attempt() {
+        Err(error) if shared.admin.leads() => Err(error),
+        last => Ok(last),
+    })?
 }

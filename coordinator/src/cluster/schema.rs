@@ -9,7 +9,6 @@ use std::sync::atomic::Ordering;
 use stoa_catalog::{Catalog, CatalogError, Command, Definition, FeatureLevel};
 use stoa_columnstore::{SchemaChange, TableDef, TableState, TableVersion};
 use stoa_engine::{Error, Result, Store, renamed_change};
-use stoa_exec::CancelToken;
 use stoa_plan::names::{LocalName, TableName};
 use stoa_rpc::internal::DdlStep;
 use stoa_rpc::leaf::Change;
@@ -108,7 +107,7 @@ impl Cluster {
             return Ok(None);
         };
         let claim = self.shared.admin.claim(&self.database, &def.name)?;
-        self.shared.retry_limit.retry(&CancelToken::default(), || {
+        super::retry_as_leader(&self.shared, || {
             let database = self.view()?;
             if !def.reference {
                 database.placement()?;
@@ -125,7 +124,6 @@ impl Cluster {
             }
             if table.name != def.name && self.table(&def.name).is_none() {
                 self.send_renamed(&def.name)?;
-                self.shared.admin.confirm()?;
                 // A leaf may have been away when a table of this name was dropped.
                 self.drop_on_leaves(&def.name)?;
             }
@@ -170,7 +168,7 @@ impl Cluster {
             def.as_ref().map_or(Ok(()), |def| self.send_definition(def))?;
             change.dropped().map_or(Ok(()), |table| self.drop_on_leaves(&table.name))
         };
-        let send_to_all = || self.shared.retry_limit.retry(&CancelToken::default(), || self.on_all_masters(send));
+        let send_to_all = || super::retry_as_leader(&self.shared, || self.on_all_masters(send));
         if def.as_ref().is_some_and(|def| def.is_locked()) {
             return send_to_all();
         }
@@ -217,7 +215,8 @@ impl Cluster {
         if self.table(name).is_some() {
             return Ok(());
         }
-        Ok(self.on_leaves(&self.view()?.leaves, &Change::DropTable { database: self.storage_name()?, table: name.to_owned() })?)
+        Ok(self
+            .on_leaves(&self.view()?.leaves, &[Change::DropTable { database: self.storage_name()?, table: name.to_owned() }])?)
     }
 
     /// Sends the leaves the definition of a table that had a name, before another one gets it.

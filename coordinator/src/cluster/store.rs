@@ -132,7 +132,7 @@ impl Store for Cluster {
         let claims = [&def].into_iter().chain(&keys).map(|def| self.shared.admin.claim(&self.database, &def.name));
         let _claims = claims.collect::<Result<Vec<_>>>()?;
         // What a try leaves on the leaves, the next one removes.
-        let created = self.shared.retry_limit.retry(&CancelToken::default(), || {
+        let created = super::retry_as_leader(&self.shared, || {
             // Released between tries, which may be waiting for a leaf to join.
             let steady = def.reference.then(|| self.shared.admin.steady());
             // Key tables come first, so that the reconciler finds them without their owner after an interruption.

@@ -45,6 +45,8 @@ impl Endpoint {
             Method::DROP_PURGED => crate::leaf::stale::serve_purged(&*self.service, message),
             Method::STATISTICS => crate::leaf::metadata::serve_statistics(&*self.service, message),
             Method::CHANGE => crate::leaf::metadata::serve_change(&*self.service, message),
+            Method::DROP_TICKET => crate::leaf::drop_tickets::serve_request(&*self.service, message),
+            Method::TICKETED_CHANGE => crate::leaf::drop_tickets::serve_change(&*self.service, message),
             Method::DROP_STALE => crate::leaf::stale::serve(&*self.service, message),
             Method(other) => Err(Failure::new(FailureKind::Fatal, format!("this leaf does not support direct call {other}"))),
         }

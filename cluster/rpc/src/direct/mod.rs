@@ -67,6 +67,10 @@ impl Method {
     pub const STATISTICS: Method = Method(52);
     /// `Change` of `leaf.capnp`, and an empty reply.
     pub const CHANGE: Method = Method(53);
+    /// `DropTicketRequest` and `DropTicket` of `statement.capnp`.
+    pub const DROP_TICKET: Method = Method(54);
+    /// `TicketedChange` of `statement.capnp`.
+    pub const TICKETED_CHANGE: Method = Method(55);
     /// An empty request, and the global settings in JSON.
     pub const SETTINGS: Method = Method(81);
     /// A request about archives and its reply, in JSON.

@@ -203,6 +203,14 @@ impl LeafService for RemoteLeaf {
         crate::query::direct::deliver(self, query, outputs)
     }
 
+    fn drop_ticket(&self, term: u64) -> Result<u64> {
+        if self.has_direct_calls { super::drop_tickets::request(self, term) } else { Ok(0) }
+    }
+
+    fn change_with_ticket(&self, ticket: u64, change: Change) -> Result<()> {
+        if self.has_direct_calls { super::drop_tickets::send_change(self, ticket, &change) } else { self.change(change) }
+    }
+
     fn drop_purged(&self, database: super::stale::PurgedDatabase<'_>) -> Result<()> {
         super::stale::call_purged(self, database)
     }

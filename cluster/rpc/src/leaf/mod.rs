@@ -3,6 +3,7 @@
 mod change;
 pub(crate) mod client;
 mod delivery;
+pub(crate) mod drop_tickets;
 pub(crate) mod gate;
 pub(crate) mod latency;
 pub(crate) mod load;
@@ -137,6 +138,18 @@ pub trait LeafService: Send + Sync {
     /// # Errors
     /// If that cannot be; nothing has changed then.
     fn change(&self, change: Change) -> Result<()>;
+
+    /// Issues a ticket to the leader of a Raft term. If the last one was for another term, all earlier tickets become void.
+    #[doc(hidden)]
+    fn drop_ticket(&self, _term: u64) -> Result<u64> {
+        Ok(0)
+    }
+
+    /// As [`LeafService::change`], unless the ticket is void. Tickets are checked from feature level 2 on.
+    #[doc(hidden)]
+    fn change_with_ticket(&self, _ticket: u64, change: Change) -> Result<()> {
+        self.change(change)
+    }
 
     /// Deletes the copies that are known to be older than a purge. Needs feature level 2.
     #[doc(hidden)]
