@@ -51,7 +51,7 @@ use crate::cluster::{self, DdlLeases};
 use crate::membership::consensus_error;
 use crate::processes::Processes;
 use crate::supervision::Supervision;
-pub(crate) use drops::send_changes;
+pub(crate) use drops::{Tickets, send_changes};
 pub(crate) use moves::drop_copy;
 pub(crate) use table_index::TableClass;
 
@@ -285,12 +285,12 @@ impl ClusterAdmin {
         let placed = view(&planned, planned.database(stored).map_err(invalid)?);
         let key = stored.to_lowercase();
         let placement = placed.placement()?;
+        let tickets = Tickets::take(self, &placed.leaves)?;
         for address in &placed.leaves {
-            let leaf = self.leaves.leaf(address)?;
             let ordinals = placement.get(address).cloned().unwrap_or_default();
             // A database of this name may have been dropped while the leaf was away.
             let changes = [Change::DropDatabase(key.clone()), Change::CreatePartitions { database: key.clone(), ordinals }];
-            send_changes(self, (address, &*leaf), &changes)?;
+            tickets.send(address, &changes)?;
         }
         self.membership.change(&command)?;
         self.order(&placed.leaves)?;
@@ -332,11 +332,8 @@ impl ClusterAdmin {
         let name = &self.catalog().resolve_any(name).map_err(invalid)?.name.clone();
         let leaves = view_of(&self.catalog(), name)?.leaves;
         self.change(&Command::DropDatabase(name.to_owned()))?;
-        for address in leaves {
-            let change = Change::DropDatabase(name.to_lowercase());
-            if self.leaves.leaf(&address).and_then(|leaf| send_changes(self, (&address, &*leaf), &[change])).is_err() {
-                self.has_missed_drop.store(true, Ordering::Relaxed);
-            }
+        if !drops::drop_database(self, &leaves, name) {
+            self.has_missed_drop.store(true, Ordering::Relaxed);
         }
         Ok(())
     }

@@ -17,7 +17,8 @@ use stoa_rpc::backup::BackupPlace;
 use stoa_rpc::leaf::{Change, REFERENCE};
 use stoa_rpc::{Cause, Failure, FailureKind};
 
-use super::{ClusterAdmin, freshness, invalid, send_changes, usual_placement, view};
+use super::drops::{Tickets, drop_database};
+use super::{ClusterAdmin, freshness, invalid, usual_placement, view};
 use crate::CLUSTER;
 use crate::cluster::{Cluster, Shared, at, in_parallel};
 
@@ -113,10 +114,11 @@ pub(crate) fn purge_abandoned_restores(admin: &ClusterAdmin) {
 
 /// What a restore that failed has left goes; what stays is gone over when a database of that name is made.
 fn give_up_on_leaves(admin: &ClusterAdmin, name: &str) {
-    for leaf in admin.catalog().leaves.values().filter(|leaf| leaf.state == LeafState::Online) {
-        let (address, change) = (&leaf.address, Change::DropDatabase(name.to_lowercase()));
-        let _ = admin.leaves.leaf(address).and_then(|leaf| send_changes(admin, (address, &*leaf), &[change]));
-    }
+    drop_database(admin, &online_addresses(&admin.catalog()), name);
+}
+
+fn online_addresses(catalog: &Catalog) -> Vec<String> {
+    catalog.leaves.values().filter(|leaf| leaf.state == LeafState::Online).map(|leaf| leaf.address.clone()).collect()
 }
 
 impl ClusterAdmin {
@@ -153,16 +155,16 @@ impl ClusterAdmin {
     fn make_from(&self, planned: &Database, from: (&BackupPlace, &RestoreProgress), cancel: &CancelToken) -> Result<Vec<String>> {
         let catalog = self.catalog();
         let placement = view(&catalog, planned).placement()?;
-        let online = catalog.leaves.values().filter(|leaf| leaf.state == LeafState::Online);
-        let parts: Vec<(String, Vec<u32>)> =
-            online.map(|leaf| (leaf.address.clone(), placement.get(&leaf.address).cloned().unwrap_or_default())).collect();
-        in_parallel(&parts, |(address, ordinals)| self.make_on(address, planned, ordinals, from, cancel))?;
-        Ok(parts.into_iter().map(|(address, _)| address).collect())
+        let addresses = online_addresses(&catalog);
+        let tickets = Tickets::take(self, &addresses)?;
+        let ordinals = |address: &str| placement.get(address).map_or(&[][..], Vec::as_slice);
+        in_parallel(&addresses, |address| self.make_on((address, &tickets), planned, ordinals(address), from, cancel))?;
+        Ok(addresses)
     }
 
     fn make_on(
         &self,
-        address: &str,
+        (address, tickets): (&str, &Tickets<'_>),
         planned: &Database,
         ordinals: &[u32],
         (from, progress): (&BackupPlace, &RestoreProgress),
@@ -170,7 +172,7 @@ impl ClusterAdmin {
     ) -> std::result::Result<(), Failure> {
         let (leaf, name) = (self.leaves.leaf(address)?, planned.name.to_lowercase());
         let create = Change::CreatePartitions { database: name.clone(), ordinals: ordinals.to_vec() };
-        send_changes(self, (address, &*leaf), &[Change::DropDatabase(name.clone()), create])?;
+        tickets.send(address, &[Change::DropDatabase(name.clone()), create])?;
         let reference = planned.tables.values().any(|definition| definition.table().reference).then_some(REFERENCE);
         progress.add_total((ordinals.len() + usize::from(reference.is_some())) as u64);
         for ordinal in ordinals.iter().copied().chain(reference) {
@@ -185,11 +187,11 @@ impl ClusterAdmin {
     fn show_restored(&self, planned: &Database, from: &BackupPlace, mut addresses: Vec<String>) -> Result<Vec<String>> {
         let _changing = self.changing.lock();
         // Leaves that came meanwhile have the REFERENCE tables too.
-        let catalog = self.catalog();
-        for leaf in catalog.leaves.values().filter(|leaf| leaf.state == LeafState::Online) {
-            if !addresses.contains(&leaf.address) {
-                self.make_on(&leaf.address, planned, &[], (from, &RestoreProgress::default()), &CancelToken::default())?;
-                addresses.push(leaf.address.clone());
+        for address in online_addresses(&self.catalog()) {
+            if !addresses.contains(&address) {
+                let tickets = Tickets::take(self, std::slice::from_ref(&address))?;
+                self.make_on((&address, &tickets), planned, &[], (from, &RestoreProgress::default()), &CancelToken::default())?;
+                addresses.push(address);
             }
         }
         self.membership.change(&Command::AddDatabase(Box::new(planned.clone())))?;

@@ -55,8 +55,8 @@ use stoa_rpc::leaf::Change;
 use stoa_rpc::{Failure, FailureKind, LeafPool};
 
 use crate::ClusterAdmin;
+use crate::admin::Tickets;
 use crate::admin::departures::Ticket;
-use crate::admin::send_changes;
 pub(crate) use backup::backup;
 pub(crate) use client_transactions::ClientTransactions;
 pub use database::Database;
@@ -225,25 +225,13 @@ impl Cluster {
     /// Sends the leaves the definition of a table. A leaf that does not answer gets it with the next statement that uses the table there.
     pub(crate) fn send_definition(&self, def: &TableDef) -> Result<()> {
         let change = Change::AlterTable { database: self.storage_name()?, definition: encode_definition(def) };
-        Ok(self.on_leaves(&self.view()?.leaves, &[change])?)
+        Ok(change_on_leaves(&self.view()?.leaves, |address| self.shared.leaves.leaf(address)?.change(change.clone()))?)
     }
 
-    /// Does changes on leaves, again while transactions are about to commit there.
-    fn on_leaves(&self, leaves: &[String], changes: &[Change]) -> std::result::Result<(), Failure> {
-        let done = in_parallel(leaves, |address| {
-            let leaf = self.shared.leaves.leaf(address)?;
-            let mut tries = 1;
-            loop {
-                match send_changes(&self.shared.admin, (address, &*leaf), changes) {
-                    Err(failure) if failure.kind == FailureKind::Conflict && tries < CHANGE_TRIES => {
-                        std::thread::sleep(Duration::from_millis(50));
-                        tries += 1;
-                    }
-                    done => return done.map_err(|e| at(address, e)),
-                }
-            }
-        });
-        done.map(drop)
+    /// Sends the leaves a drop and the changes that follow it.
+    fn send_drop(&self, leaves: &[String], changes: &[Change]) -> std::result::Result<(), Failure> {
+        let tickets = Tickets::take(&self.shared.admin, leaves)?;
+        change_on_leaves(leaves, |address| tickets.send(address, changes))
     }
 
     /// Makes a table on the leaves, where it is invisible until the catalog has it: a try that fails may be repeated.
@@ -267,7 +255,7 @@ impl Cluster {
         // A table of an earlier try may have another definition.
         let drop = Change::DropTable { database: database.name.clone(), table: def.name.clone() };
         let create = Change::CreateTable { database: database.name.clone(), definition: encode_definition(def) };
-        self.on_leaves(&database.leaves, &[drop, create])?;
+        self.send_drop(&database.leaves, &[drop, create])?;
         let now = self.view()?;
         if def.reference && now.reference != database.reference {
             return Err(Error::retryable(format!(
@@ -282,6 +270,26 @@ impl Cluster {
         }
         Ok(database)
     }
+}
+
+/// Sends a change to each leaf, again while transactions are about to commit there.
+fn change_on_leaves(
+    leaves: &[String],
+    send: impl Fn(&str) -> std::result::Result<(), Failure> + Sync,
+) -> std::result::Result<(), Failure> {
+    let done = in_parallel(leaves, |address| {
+        let mut tries = 1;
+        loop {
+            match send(address) {
+                Err(failure) if failure.kind == FailureKind::Conflict && tries < CHANGE_TRIES => {
+                    std::thread::sleep(Duration::from_millis(50));
+                    tries += 1;
+                }
+                done => return done.map_err(|e| at(address, e)),
+            }
+        }
+    });
+    done.map(drop)
 }
 
 /// Retries a step of a statement that only the leader can complete, until this coordinator has lost the leadership.

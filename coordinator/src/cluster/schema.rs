@@ -215,8 +215,8 @@ impl Cluster {
         if self.table(name).is_some() {
             return Ok(());
         }
-        Ok(self
-            .on_leaves(&self.view()?.leaves, &[Change::DropTable { database: self.storage_name()?, table: name.to_owned() }])?)
+        let drop = Change::DropTable { database: self.storage_name()?, table: name.to_owned() };
+        Ok(self.send_drop(&self.view()?.leaves, &[drop])?)
     }
 
     /// Sends the leaves the definition of a table that had a name, before another one gets it.
