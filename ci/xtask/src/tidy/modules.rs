@@ -2,6 +2,8 @@
 //!
 //! Paths are checked; method calls are not.
 
+use std::collections::HashMap;
+
 use super::{Finding, Source};
 
 /// Stands for the items of a folder's own `lib.rs` or `mod.rs`.
@@ -52,7 +54,9 @@ pub fn check(source: Source<'_>, files: &[(String, String)]) -> Vec<Finding> {
         if !source.path.starts_with(folder) || source.is_test() || source.path.starts_with(UNORDERED) {
             continue;
         }
-        let rank = |name: &str| layers.split(' ').position(|layer| layer.split('+').any(|module| module == name));
+        let ranks: HashMap<&str, usize> =
+            layers.split(' ').enumerate().flat_map(|(rank, layer)| layer.split('+').map(move |module| (module, rank))).collect();
+        let rank = |name: &str| ranks.get(name).copied();
         let (parent, own) = (module_of(root), module_of(source.path));
         let module = own.get(parent.len()).copied().unwrap_or(ROOT_ITEMS);
         if rank(module).is_none() {
@@ -63,10 +67,9 @@ pub fn check(source: Source<'_>, files: &[(String, String)]) -> Vec<Finding> {
         for used in paths(source).into_iter().filter(|used| !(used.is_export && source.path == root)) {
             let path = imported.iter().fold(used.path.clone(), |path, (alias, target)| {
                 // A function may have the name of a module.
-                let is_module = matches!(alias.strip_prefix(&parent[..]), Some(&[name]) if rank(name).is_some());
-                path.strip_prefix(&alias[..])
-                    .filter(|_| !is_module && !target.starts_with(alias))
-                    .map_or(path.clone(), |rest| [target, rest].concat())
+                let is_module = || matches!(alias.strip_prefix(&parent[..]), Some(&[name]) if rank(name).is_some());
+                let rest = path.strip_prefix(&alias[..]).filter(|_| !is_module() && !target.starts_with(alias));
+                rest.map(|rest| [target, rest].concat()).unwrap_or(path)
             });
             let Some(&[first, ..]) = path.strip_prefix(&parent[..]) else { continue };
             let layer = if rank(first).is_some() { first } else { ROOT_ITEMS };
