@@ -2,7 +2,7 @@
 //! boundary and merge path run. Each file on each shape is a test of its own. The files of `tests/slt/large/` run on some shapes.
 //! `skipif` and `onlyif` take `embedded`, `cluster` or the name of a shape.
 //!
-//! By default a file runs embedded, through a follower coordinator, and on two more shapes. `--include-ignored` runs it on all.
+//! By default a file runs embedded, through a follower coordinator, and on one more shape. `--include-ignored` runs it on all.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
@@ -185,12 +185,11 @@ const SHAPES: &[Shape] = &[
 /// The shapes that read large tables quickly: with equal hashes or vectors of two rows each file would take minutes.
 const FOR_LARGE: [&str; 4] = ["plain", FOLLOWER, "four_leaves", "shuffled"];
 
-/// Whether `file` runs on `shape` by default. The two sampled shapes depend only on the file's name, so a run is repeatable.
+/// Whether `file` runs on `shape` by default. The sampled shape depends only on the file's name, so a run is repeatable.
 fn is_default(shape: &Shape, file: &str) -> bool {
     let (always, sampled) = SHAPES.split_at(2);
     let hash: usize = file.bytes().map(usize::from).sum();
-    let chosen = [hash, hash + sampled.len() / 2].map(|at| &sampled[at % sampled.len()]);
-    always.iter().chain(chosen).any(|default| default.name == shape.name)
+    always.iter().chain([&sampled[hash % sampled.len()]]).any(|default| default.name == shape.name)
 }
 
 /// One engine, or cluster, on a folder of its own.

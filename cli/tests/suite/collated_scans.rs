@@ -70,6 +70,7 @@ fn check(collation: &str, syllables: [&str; 6], rng: &mut StdRng) {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn random_queries() {
     let mut rng = StdRng::seed_from_u64(1);
     let collations = ["utf8mb4_unicode_ci", "utf8mb4_general_ci", "utf8mb4_general_ci", "utf8mb4_uca1400_ai_ci"];

@@ -60,6 +60,7 @@ fn the_heap_does_not_grow_with_the_dictionaries_read() {
 
 #[test]
 #[cfg(target_os = "linux")]
+#[ignore = "full tier"]
 fn the_heap_does_not_grow_with_the_footers_read() {
     let folder = tempfile::tempdir().unwrap();
     let data = folder.path().join("data");

@@ -25,6 +25,7 @@ pub struct Server {
 }
 
 /// Defines the tests `NAME::on_a_server` and `NAME::on_a_cluster` for each function that takes a deployment.
+/// The cluster variant is slow, and runs in the full tier.
 macro_rules! on_both {
     ($($test:ident),+ $(,)?) => {$(
         mod $test {
@@ -34,6 +35,7 @@ macro_rules! on_both {
             }
 
             #[test]
+            #[ignore = "full tier"]
             fn on_a_cluster() {
                 super::$test(&mut $crate::deployments::Deployment::Cluster($crate::nodes::Cluster::with(2, 1)));
             }

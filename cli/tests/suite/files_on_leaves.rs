@@ -177,6 +177,7 @@ fn the_coordinator_reads_what_a_leaf_does_not_have() {
 
 /// Leaves are processes here: what they know of a file the coordinator does not.
 #[test]
+#[ignore = "full tier"]
 fn rows_that_do_not_fit_are_errors_with_their_file_and_line() {
     let folder = tempfile::tempdir().unwrap();
     let many = "1\n".repeat(600_000);

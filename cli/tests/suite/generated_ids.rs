@@ -52,6 +52,7 @@ fn check_insert(holder: &mut Connection, import: &str, insert: &str) {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn every_route_skips_imported_ids() {
     let (_cluster, mut importer, mut holder) = start();
     for (import, insert) in IMPORTS.iter().cycle().zip(INSERTS) {

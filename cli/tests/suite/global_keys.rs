@@ -109,6 +109,7 @@ fn writes_match_a_reference_table_through_a_split_and_a_failover() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn keys_follow_their_table() {
     let (cluster, mut random) = (start(""), Random(2));
     let (client, place) = (cluster.client(), cluster.path().join("backup").display().to_string());
@@ -221,6 +222,7 @@ const DISPLACED: [(&str, &str); 9] = [
 ];
 
 #[test]
+#[ignore = "full tier"]
 fn a_read_view_treats_global_keys_like_local_ones() {
     for keys in ["", ", SHARD KEY (n)"] {
         let cluster = start(keys);

@@ -134,6 +134,7 @@ fn on_a_server() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn on_a_cluster() {
     let catalog = Catalog::start();
     check(&Deployment::Cluster(Cluster::start_with(2, 1, &[("STOA_FILES", &catalog.url)])), &catalog);

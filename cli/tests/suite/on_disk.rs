@@ -117,6 +117,7 @@ fn running_strings_and_lists_larger_than_memory_are_streamed() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn build_sides_that_no_key_divides_are_joined_in_chunks() {
     let folder = tempfile::tempdir().unwrap();
     let tables = "CREATE TABLE a AS SELECT i, CASE WHEN i % 20000 = 0 THEN 0 ELSE -i END AS k FROM range(200000) r (i);

@@ -102,6 +102,7 @@ fn the_last_coordinator_serves_while_it_reaches_the_leaves() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn the_last_coordinator_serves_after_most_leaves_have_stopped() {
     let mut cluster = start(3, 4);
     for node in [0, 1, 3, 4, 5] {
@@ -126,6 +127,7 @@ fn a_coordinator_that_is_cut_off_with_most_leaves_refuses_clients() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn the_last_coordinator_stays_ready_without_one_leaf() {
     let mut cluster = start(3, 2);
     cluster.kill(0);

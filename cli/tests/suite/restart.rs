@@ -67,6 +67,7 @@ impl<'a> Down<'a> {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn every_leaf_is_back_without_the_others() {
     for (coordinators, redundancy, order) in [(1, 1, [2, 0, 3, 1]), (3, 2, [1, 3, 0, 2])] {
         let (network, folder) = (Network::on_loopback(coordinators + order.len()), tempfile::tempdir().unwrap());

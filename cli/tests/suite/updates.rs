@@ -75,6 +75,7 @@ fn run(data: &Path, variables: &[(&str, &str)], sql: &str) -> String {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn updates_of_some_columns_equal_those_of_all() {
     for layout in LAYOUTS {
         let [whole, partial] = [(); 2].map(|()| tempfile::tempdir().unwrap());

@@ -35,6 +35,17 @@ fn check(folder: &std::path::Path, file: &std::path::Path, rows: &RecordBatch, w
 
 #[test]
 fn damaged_segments_are_named() {
+    damage_a_segment(13);
+}
+
+#[test]
+#[ignore = "full tier"]
+fn segments_that_are_damaged_at_any_byte_are_named() {
+    damage_a_segment(1);
+}
+
+/// Flips a bit in every `step`th byte, and cuts the file there.
+fn damage_a_segment(step: usize) {
     let folder = tempfile::tempdir().unwrap();
     let database = Database::open(folder.path(), one_partition()).unwrap();
     fill(&database, "other", 20);
@@ -44,16 +55,13 @@ fn damaged_segments_are_named() {
     let rows = wide_rows(&wide_table("damaged"), 0, 30);
     drop((table, database));
     let good = fs::read(&file).unwrap();
-    let mut silent = 0;
-    for i in 0..good.len() {
+    for i in (0..good.len()).step_by(step) {
         let mut bad = good.clone();
         bad[i] ^= 1 << (i % 8);
         fs::write(&file, &bad).unwrap();
         check(folder.path(), &file, &rows, &format!("byte {i} of {} flipped", good.len()));
-        silent += usize::from(bad == good);
     }
-    assert_eq!(silent, 0);
-    for length in (0..good.len()).rev() {
+    for length in (0..good.len()).rev().step_by(step) {
         fs::write(&file, &good[..length]).unwrap();
         check(folder.path(), &file, &rows, &format!("cut to {length} of {}", good.len()));
     }

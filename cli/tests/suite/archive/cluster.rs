@@ -23,6 +23,7 @@ fn moment() -> String {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn every_moment_survives_ddl_failovers_a_split_and_the_loss_of_all_nodes() {
     let (site, cluster) = (Site::new(), Cluster::with(3, 2));
     let (bucket, mut moments) = (site.path("bucket").display().to_string(), Vec::new());

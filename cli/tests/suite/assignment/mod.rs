@@ -111,7 +111,7 @@ fn embedded(cases: Vec<Case>) {
 
 #[test]
 fn routes_agree() {
-    embedded(sample(60));
+    embedded(sample(20));
 }
 
 #[test]

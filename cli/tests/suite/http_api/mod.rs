@@ -61,6 +61,7 @@ fn a_server_loads_uploads() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn coordinators_answer_queries_and_load_uploads() {
     let cluster = Cluster::with(3, 2);
     let all = coordinators(&cluster);

@@ -148,6 +148,7 @@ fn a_server_writes_outside_the_current_database() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn the_first_write_selects_the_database_on_a_cluster() {
     let cluster = Cluster::start_with(2, 2, &[]);
     cluster.ok("CREATE USER root");

@@ -67,6 +67,7 @@ fn no_write_is_lost_and_no_read_is_stale_or_torn() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn every_time_of_an_archive_has_whole_transactions_and_all_earlier_commits() {
     run_seeds(2, true, SAMPLE / 3, &[Event::ArchiveHead, Event::ArchiveRestore, Event::Promotion, Event::PowerLoss]);
 }
@@ -80,6 +81,7 @@ fn an_archive_tears_transactions_unless_resolutions_get_the_clock_of_their_decid
 }
 
 #[test]
+#[ignore = "full tier"]
 fn three_copies_survive_the_loss_of_any_two_leaves() {
     run_seeds(3, false, three_copies::PAIRS, &[Event::FetchedTail]);
 }

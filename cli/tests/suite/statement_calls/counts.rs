@@ -144,6 +144,7 @@ fn calls_are_bounded_on_two_leaves() {
 }
 
 #[test]
+#[ignore = "full tier"]
 fn the_same_bounds_hold_on_eight_leaves() {
     check_all(8);
 }

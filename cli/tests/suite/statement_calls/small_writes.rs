@@ -88,11 +88,15 @@ fn compare_all(begins: &[Option<&str>]) {
 
 #[test]
 fn small_writes_match_a_single_server() {
-    compare_all(&[None, Some("BEGIN"), Some("BEGIN ISOLATION LEVEL READ COMMITTED")]);
+    compare_all(&[None, Some("BEGIN")]);
 }
 
 #[test]
 #[ignore = "full tier"]
 fn small_writes_match_at_the_other_isolation_levels() {
-    compare_all(&[Some("BEGIN ISOLATION LEVEL SERIALIZABLE"), Some("SET innodb_snapshot_isolation = OFF; BEGIN")]);
+    compare_all(&[
+        Some("BEGIN ISOLATION LEVEL READ COMMITTED"),
+        Some("BEGIN ISOLATION LEVEL SERIALIZABLE"),
+        Some("SET innodb_snapshot_isolation = OFF; BEGIN"),
+    ]);
 }
