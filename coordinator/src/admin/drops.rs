@@ -5,7 +5,7 @@
 
 use std::collections::HashMap;
 
-use stoa_catalog::Catalog;
+use stoa_catalog::{Catalog, FeatureLevel};
 use stoa_engine::Error;
 use stoa_rpc::leaf::{Change, LeafService};
 use stoa_rpc::{Failure, FailureKind, Result, parallel};
@@ -21,17 +21,25 @@ pub(crate) struct Tickets<'a> {
 }
 
 impl<'a> Tickets<'a> {
-    /// Asks all leaves at once. If one does not answer, only what is sent to it fails.
+    /// Asks all leaves at once, and waits for each. If one does not answer, only what is sent to it fails.
     pub fn take(admin: &'a ClusterAdmin, addresses: &'a [String]) -> Result<Tickets<'a>> {
+        if admin.leaves.feature_level() < FeatureLevel::V2 {
+            // Older leaves check no tickets, so each drop needs a confirmation of its own, just before it.
+            return Ok(Tickets { admin, issued: HashMap::new() });
+        }
         let ask = |term| parallel::map(addresses, addresses.len(), |address| admin.leaves.leaf(address)?.drop_ticket(term));
         let issued = confirmed(admin, |term| Ok(ask(term)))?;
         Ok(Tickets { admin, issued: addresses.iter().map(String::as_str).zip(issued).collect() })
     }
 
-    /// Like [`send_changes`], to one of the leaves that were asked.
+    /// Like [`send_changes`], but with the leaf's ticket if there is one.
     pub fn send(&self, address: &str, changes: &[Change]) -> Result<()> {
-        let ticket = self.issued[address].clone()?;
-        redeem(self.admin, (address, &*self.admin.leaves.leaf(address)?), ticket, changes)
+        let ticket = self.issued.get(address).cloned().transpose()?;
+        let leaf = self.admin.leaves.leaf(address)?;
+        match ticket {
+            Some(ticket) => redeem(self.admin, (address, &*leaf), ticket, changes),
+            None => send_changes(self.admin, (address, &*leaf), changes),
+        }
     }
 }
 
