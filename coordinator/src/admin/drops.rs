@@ -15,21 +15,21 @@ use super::leader::leader_term;
 use super::moves::is_online;
 
 /// The tickets of several leaves, which share one confirmation of the leadership.
-pub(crate) struct Tickets<'a> {
+pub(crate) struct LeafTickets<'a> {
     admin: &'a ClusterAdmin,
     issued: HashMap<&'a str, Result<u64>>,
 }
 
-impl<'a> Tickets<'a> {
+impl<'a> LeafTickets<'a> {
     /// Asks all leaves at once, and waits for each. If one does not answer, only what is sent to it fails.
-    pub fn take(admin: &'a ClusterAdmin, addresses: &'a [String]) -> Result<Tickets<'a>> {
+    pub fn take(admin: &'a ClusterAdmin, addresses: &'a [String]) -> Result<LeafTickets<'a>> {
         if admin.leaves.feature_level() < FeatureLevel::V2 {
             // Older leaves check no tickets, so each drop needs a confirmation of its own, just before it.
-            return Ok(Tickets { admin, issued: HashMap::new() });
+            return Ok(LeafTickets { admin, issued: HashMap::new() });
         }
         let ask = |term| parallel::map(addresses, addresses.len(), |address| admin.leaves.leaf(address)?.drop_ticket(term));
         let issued = confirmed(admin, |term| Ok(ask(term)))?;
-        Ok(Tickets { admin, issued: addresses.iter().map(String::as_str).zip(issued).collect() })
+        Ok(LeafTickets { admin, issued: addresses.iter().map(String::as_str).zip(issued).collect() })
     }
 
     /// Like [`send_changes`], but with the leaf's ticket if there is one.
@@ -55,7 +55,7 @@ pub(crate) fn send_changes(admin: &ClusterAdmin, (address, leaf): (&str, &dyn Le
 
 /// Drops a database that the catalog does not have from as many of the leaves as possible. Returns whether all dropped it.
 pub(super) fn drop_database(admin: &ClusterAdmin, addresses: &[String], name: &str) -> bool {
-    let Ok(tickets) = Tickets::take(admin, addresses) else { return false };
+    let Ok(tickets) = LeafTickets::take(admin, addresses) else { return false };
     let changes = [Change::DropDatabase(name.to_lowercase())];
     parallel::map(addresses, addresses.len(), |address| tickets.send(address, &changes)).iter().all(Result::is_ok)
 }

@@ -51,7 +51,7 @@ use crate::cluster::{self, DdlLeases};
 use crate::membership::consensus_error;
 use crate::processes::Processes;
 use crate::supervision::Supervision;
-pub(crate) use drops::{Tickets, send_changes};
+pub(crate) use drops::{LeafTickets, send_changes};
 pub(crate) use moves::drop_copy;
 pub(crate) use table_index::TableClass;
 
@@ -285,7 +285,7 @@ impl ClusterAdmin {
         let placed = view(&planned, planned.database(stored).map_err(invalid)?);
         let key = stored.to_lowercase();
         let placement = placed.placement()?;
-        let tickets = Tickets::take(self, &placed.leaves)?;
+        let tickets = LeafTickets::take(self, &placed.leaves)?;
         for address in &placed.leaves {
             let ordinals = placement.get(address).cloned().unwrap_or_default();
             // A database of this name may have been dropped while the leaf was away.

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 
 use stoa_backup::internal::RestoreProgress;
-use stoa_catalog::{Catalog, Command, Database, Definition, FeatureLevel, LeafState};
+use stoa_catalog::{Catalog, Command, Database, Definition, FeatureLevel};
 use stoa_columnstore::TableDef;
 use stoa_engine::internal::{BackupDatabase, Restoring, is_empty_database, newer_backup_hint, restore_database, with_accounts};
 use stoa_engine::{DEFAULT_DROP_RETENTION, Definitions, Error, Origin, Result, Store, count};
@@ -17,7 +17,8 @@ use stoa_rpc::backup::BackupPlace;
 use stoa_rpc::leaf::{Change, REFERENCE};
 use stoa_rpc::{Cause, Failure, FailureKind};
 
-use super::drops::{Tickets, drop_database};
+use super::drops::{LeafTickets, drop_database};
+use super::moves::is_online;
 use super::{ClusterAdmin, freshness, invalid, usual_placement, view};
 use crate::CLUSTER;
 use crate::cluster::{Cluster, Shared, at, in_parallel};
@@ -118,7 +119,7 @@ fn give_up_on_leaves(admin: &ClusterAdmin, name: &str) {
 }
 
 fn online_addresses(catalog: &Catalog) -> Vec<String> {
-    catalog.leaves.values().filter(|leaf| leaf.state == LeafState::Online).map(|leaf| leaf.address.clone()).collect()
+    catalog.leaves.values().filter(|leaf| is_online(leaf)).map(|leaf| leaf.address.clone()).collect()
 }
 
 impl ClusterAdmin {
@@ -156,7 +157,7 @@ impl ClusterAdmin {
         let catalog = self.catalog();
         let placement = view(&catalog, planned).placement()?;
         let addresses = online_addresses(&catalog);
-        let tickets = Tickets::take(self, &addresses)?;
+        let tickets = LeafTickets::take(self, &addresses)?;
         let ordinals = |address: &str| placement.get(address).map_or(&[][..], Vec::as_slice);
         in_parallel(&addresses, |address| self.make_on((address, &tickets), planned, ordinals(address), from, cancel))?;
         Ok(addresses)
@@ -164,7 +165,7 @@ impl ClusterAdmin {
 
     fn make_on(
         &self,
-        (address, tickets): (&str, &Tickets<'_>),
+        (address, tickets): (&str, &LeafTickets<'_>),
         planned: &Database,
         ordinals: &[u32],
         (from, progress): (&BackupPlace, &RestoreProgress),
@@ -189,7 +190,7 @@ impl ClusterAdmin {
         // Leaves that came meanwhile have the REFERENCE tables too.
         for address in online_addresses(&self.catalog()) {
             if !addresses.contains(&address) {
-                let tickets = Tickets::take(self, std::slice::from_ref(&address))?;
+                let tickets = LeafTickets::take(self, std::slice::from_ref(&address))?;
                 self.make_on((&address, &tickets), planned, &[], (from, &RestoreProgress::default()), &CancelToken::default())?;
                 addresses.push(address);
             }

@@ -55,7 +55,7 @@ use stoa_rpc::leaf::Change;
 use stoa_rpc::{Failure, FailureKind, LeafPool};
 
 use crate::ClusterAdmin;
-use crate::admin::Tickets;
+use crate::admin::LeafTickets;
 use crate::admin::departures::Ticket;
 pub(crate) use backup::backup;
 pub(crate) use client_transactions::ClientTransactions;
@@ -230,7 +230,7 @@ impl Cluster {
 
     /// Sends the leaves a drop and the changes that follow it.
     fn send_drop(&self, leaves: &[String], changes: &[Change]) -> std::result::Result<(), Failure> {
-        let tickets = Tickets::take(&self.shared.admin, leaves)?;
+        let tickets = LeafTickets::take(&self.shared.admin, leaves)?;
         change_on_leaves(leaves, |address| tickets.send(address, changes))
     }
 
