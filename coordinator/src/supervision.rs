@@ -30,6 +30,7 @@ use stoa_rpc::replication::{OrderSender, Orders, Report};
 
 use crate::admin::fencing::{Monitor, SAMPLE_PERIOD, watch_clocks};
 use crate::admin::stale_reference::EXCLUSION_DELAY;
+use crate::admin::{Rejoin, mark_offline};
 use crate::cluster::{Shared, archives};
 use crate::verification::DropChecks;
 use catalog_copies::{CatalogSender, UpdateCache};
@@ -395,7 +396,7 @@ impl Watch {
         }
         let fault = verdicts.keeps_out(&catalog, id);
         drop(verdicts);
-        let rejoin = || admin.try_rejoin(&self.shared, address, Duration::ZERO).map_err(|error| error.to_string());
+        let rejoin = || admin.try_rejoin(&self.shared, address, Rejoin::Automatic).map_err(|error| error.to_string());
         let rejoined = fault.map_or_else(rejoin, Err);
         // Once, as long as it is the same one.
         if let Some(error) = rejoined.as_ref().err().filter(|error| kept_out.is_none_or(|(_, before)| before != **error)) {
@@ -413,7 +414,7 @@ impl Watch {
         let admin = &self.shared.admin;
         if !admin.is_whole(address)? {
             let _deciding = self.supervision().deciding.lock();
-            admin.decide(&Command::TakeOut { address: address.to_owned(), state: LeafState::Offline })?;
+            mark_offline(admin, address)?;
             admin.decide(&Command::FallBehind { address: address.to_owned() })?;
             tracing::warn!(leaf = address, "leaf restarted without its data: copying it from other leaves");
         } else if let Some(known) = self.supervision().known.lock().get_mut(&id) {

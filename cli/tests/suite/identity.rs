@@ -22,7 +22,7 @@ fn cluster(leaves: u32) -> Cluster {
     cluster
 }
 
-fn start_leaf(cluster: &Cluster, data: &Path, address: &str) -> Node {
+pub fn start_leaf(cluster: &Cluster, data: &Path, address: &str) -> Node {
     Node::start(cluster, &["leaf", "--data", data.to_str().unwrap(), "--listen", address], &data.with_extension("log"))
 }
 

@@ -7,12 +7,12 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use stoa_catalog::placement::Copies;
-use stoa_catalog::{Catalog, Command, LeafState, NodeId};
+use stoa_catalog::{Catalog, NodeId};
 use stoa_engine::{Error, Result};
 use stoa_rpc::internal::{Departure, HandOverStep};
 
-use super::ClusterAdmin;
 use super::departures::POLL;
+use super::{ClusterAdmin, mark_offline};
 
 /// Nodes that are signalled within this time stop together.
 const TOGETHER: Duration = Duration::from_millis(100);
@@ -103,7 +103,7 @@ fn move_roles(admin: &ClusterAdmin, id: NodeId) -> Result<()> {
     let before = admin.catalog();
     let Some(address) = before.leaves.get(&id).map(|leaf| &leaf.address) else { return Ok(()) };
     wait_until(RESOLUTIONS, || admin.ask_reports(|leaf| leaf.address == *address).values().all(|report| report.none_prepared));
-    admin.supervision.exclusively(|| admin.decide(&Command::TakeOut { address: address.clone(), state: LeafState::Offline }))?;
+    admin.supervision.exclusively(|| mark_offline(admin, address))?;
     tracing::info!(leaf = address, "leaf is stopping: marked offline, handing over to replicas");
     wait_until(PROMOTION, || is_replaced(admin, &before, id));
     Ok(())

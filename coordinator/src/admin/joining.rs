@@ -15,6 +15,7 @@ use stoa_rpc::leaf::{Change, LeafService, REFERENCE};
 use stoa_rpc::replication::Roster;
 
 use super::drops::{send_changes, take_ticket};
+use super::exclusions::is_detached;
 use super::identity::assign;
 use super::moves::{is_online, retry_until_online};
 use super::reference::{has_all, has_dropped, is_same_table, not_for_long, reference_tables};
@@ -22,9 +23,25 @@ use super::{ClusterAdmin, invalid};
 use crate::cluster::Shared;
 
 /// How long a leaf of ADD LEAF or ATTACH LEAF waits for others that receive the REFERENCE tables.
-pub(super) const COPY_LIMIT: Duration = Duration::from_secs(24 * 3600);
+const COPY_LIMIT: Duration = Duration::from_secs(24 * 3600);
 /// The longest time between two orders to a leaf of another cluster.
 const ORDERED: Duration = Duration::from_secs(1);
+
+/// Why a leaf is brought online.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Rejoin {
+    /// ADD LEAF or ATTACH LEAF.
+    Requested,
+    /// An offline leaf answers again. This never waits for the copy to another leaf, and stops if the leaf is detached meanwhile.
+    Automatic,
+}
+
+impl Rejoin {
+    /// The answer holds as long as the caller holds `changing`.
+    fn is_overruled(self, admin: &ClusterAdmin, address: &str) -> bool {
+        self == Rejoin::Automatic && is_detached(admin, address)
+    }
+}
 
 impl ClusterAdmin {
     pub(super) fn add_leaf(&self, shared: &Shared, address: &str, group: Option<u8>) -> Result<String> {
@@ -35,7 +52,7 @@ impl ClusterAdmin {
             self.require_level(FeatureLevel::V1, "availability group 3")?;
         }
         self.join(address, group)?;
-        if let Err(error) = retry_until_online(|| self.rejoin(shared, address, COPY_LIMIT)) {
+        if let Err(error) = retry_until_online(|| self.rejoin(shared, address)) {
             self.decide(&Command::RemoveLeaf { address: address.to_owned(), force: true })?;
             return Err(error);
         }
@@ -102,19 +119,20 @@ impl ClusterAdmin {
         Ok(())
     }
 
-    /// A leaf that takes no part does so again. One that is to be given the REFERENCE tables waits so long at most for others that are.
-    pub(crate) fn rejoin(&self, shared: &Shared, address: &str, limit: Duration) -> Result<()> {
-        if self.try_rejoin(shared, address, limit)? {
+    /// Brings an offline or detached leaf online.
+    pub(super) fn rejoin(&self, shared: &Shared, address: &str) -> Result<()> {
+        if self.try_rejoin(shared, address, Rejoin::Requested)? {
             return Ok(());
         }
         Err(Error::retryable("the REFERENCE tables are being copied to another leaf"))
     }
 
-    /// As [`ClusterAdmin::rejoin`], but returns false if another copy of the REFERENCE tables is still running after `limit`.
-    pub(crate) fn try_rejoin(&self, shared: &Shared, address: &str, limit: Duration) -> Result<bool> {
-        if self.return_whole(address)? {
+    /// As [`ClusterAdmin::rejoin`], but returns false if the REFERENCE tables are still being copied to another leaf.
+    pub(crate) fn try_rejoin(&self, shared: &Shared, address: &str, reason: Rejoin) -> Result<bool> {
+        if self.return_whole(address, reason)? {
             return Ok(true);
         }
+        let limit = if reason == Rejoin::Requested { COPY_LIMIT } else { Duration::ZERO };
         let Some(_giving) = self.giving.try_lock_for(limit) else {
             return Ok(false);
         };
@@ -125,6 +143,10 @@ impl ClusterAdmin {
         take_ticket(self, &*self.leaves.leaf(address)?)?;
         self.give_reference(shared, address)?;
         let _changing = self.changing.lock();
+        if reason.is_overruled(self, address) {
+            // Writes to the REFERENCE tables wait until the copy is declared over.
+            return self.decide(&Command::FallBehind { address: address.to_owned() }).map(|()| true);
+        }
         // Databases and tables may have been made meanwhile.
         if !self.is_whole(address)? {
             self.decide(&Command::FallBehind { address: address.to_owned() })?;
@@ -135,9 +157,12 @@ impl ClusterAdmin {
         self.let_in(address).map(|()| true)
     }
 
-    /// Has a leaf take part again that has everything: whether it does now.
-    fn return_whole(&self, address: &str) -> Result<bool> {
+    /// Brings a leaf online if it lacks nothing. Returns false if it needs the REFERENCE tables first.
+    fn return_whole(&self, address: &str, reason: Rejoin) -> Result<bool> {
         let _changing = self.changing.lock();
+        if reason.is_overruled(self, address) {
+            return Ok(true);
+        }
         let catalog = self.catalog();
         let Some((_, leaf)) = catalog.leaf(address).filter(|(_, leaf)| !is_online(leaf)) else { return Ok(true) };
         // What waits there for a role that it does not have any more ends now.

@@ -7,6 +7,7 @@ pub(crate) mod commands;
 mod coordinators;
 pub(crate) mod departures;
 mod drops;
+mod exclusions;
 mod feature_level;
 pub(crate) mod fencing;
 pub(crate) mod freshness;
@@ -52,6 +53,8 @@ use crate::membership::consensus_error;
 use crate::processes::Processes;
 use crate::supervision::Supervision;
 pub(crate) use drops::{LeafTickets, send_changes};
+pub(crate) use exclusions::mark_offline;
+pub(crate) use joining::Rejoin;
 pub(crate) use moves::drop_copy;
 pub(crate) use table_index::TableClass;
 
@@ -85,6 +88,7 @@ pub struct ClusterAdmin {
     changing: Mutex<()>,
     /// Held while a leaf is given the REFERENCE tables, which may take long: what else changes the cluster goes on.
     giving: Mutex<()>,
+    exclusions: exclusions::Exclusions,
     /// Tables that are being made, by database and name in lower case: on the leaves they may be there already.
     making: Arc<Mutex<HashSet<(String, String)>>>,
     /// The DDL statements of the cluster, while this coordinator leads.
@@ -123,6 +127,7 @@ impl ClusterAdmin {
             archivers: cluster::archives::Archivers::default(),
             changing: Mutex::default(),
             giving: Mutex::default(),
+            exclusions: exclusions::Exclusions::default(),
             making: Arc::default(),
             ddl: DdlLeases::default(),
             table_locks: Arc::default(),

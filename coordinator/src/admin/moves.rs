@@ -15,7 +15,7 @@ use stoa_exec::CancelToken;
 use stoa_rpc::leaf::LeafService;
 use stoa_rpc::replication::{CopyReport, Orders, Report};
 
-use super::joining::COPY_LIMIT;
+use super::exclusions::{is_detached, mark_detached};
 use super::steps::check_room;
 use super::{ClusterAdmin, invalid};
 use crate::cluster::Shared;
@@ -188,7 +188,7 @@ impl ClusterAdmin {
     /// until it is done, so that nothing fails if the leaf is stopped then.
     pub(super) fn detach_leaf(&self, address: &str, force: bool, cancel: &CancelToken) -> Result<String> {
         let before = self.catalog();
-        if before.leaf(address).is_some_and(|(_, leaf)| leaf.state == LeafState::Detached) {
+        if is_detached(self, address) {
             return Ok(format!("leaf {address} was detached already"));
         }
         self.check_detach(address, force)?;
@@ -240,7 +240,7 @@ impl ClusterAdmin {
     fn take_out(&self, address: &str, force: bool) -> Result<()> {
         let _changing = self.changing.lock();
         self.check_detach(address, force)?;
-        self.decide(&Command::TakeOut { address: address.to_owned(), state: LeafState::Detached })
+        mark_detached(self, address)
     }
 
     /// ATTACH LEAF: it takes part again, with the copies that it has, as a spare of those whose masters are elsewhere now.
@@ -272,7 +272,7 @@ impl ClusterAdmin {
     fn attach_one(&self, shared: &Shared, address: &str) -> Result<()> {
         retry_until_online(|| {
             let state = self.catalog().leaf(address).map(|(_, leaf)| leaf.state);
-            if state == Some(LeafState::Online) { Ok(()) } else { self.rejoin(shared, address, COPY_LIMIT) }
+            if state == Some(LeafState::Online) { Ok(()) } else { self.rejoin(shared, address) }
         })
     }
 

@@ -7,7 +7,7 @@
 
 use std::time::{Duration, Instant};
 
-use stoa_catalog::{Catalog, Command, LeafState, NodeId};
+use stoa_catalog::{Catalog, Command, NodeId};
 use stoa_engine::{Error, Result};
 use stoa_replication::internal::Periods;
 use stoa_rpc::LeafPool;
@@ -16,7 +16,7 @@ use stoa_rpc::replication::{ReferenceState, Report};
 
 use super::moves::is_online;
 use super::probes::Majority;
-use super::{ClusterAdmin, TableClass};
+use super::{ClusterAdmin, TableClass, mark_offline};
 use crate::cluster::{Database, in_parallel};
 
 /// How long the leader waits before it lets writes continue without a leaf. It outlasts the longest [`Periods::reference_lease`], which is
@@ -67,7 +67,7 @@ impl ClusterAdmin {
         self.watermarks.lock().note_reference(id, states);
         if lost {
             if is_online(leaf) {
-                self.decide(&Command::TakeOut { address: leaf.address.clone(), state: LeafState::Offline })?;
+                mark_offline(self, &leaf.address)?;
             }
             self.decide(&Command::FallBehind { address: leaf.address.clone() })?;
             tracing::warn!(leaf = leaf.address, "leaf restarted with outdated REFERENCE tables: copying them from other leaves");

@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use stoa_catalog::decisions::{Contact, is_gone};
-use stoa_catalog::{Catalog, Command, LeafState, NodeId};
+use stoa_catalog::{Catalog, NodeId};
 
 use super::latency::LATE_REPORT;
 use super::{Known, Watch};
+use crate::admin::mark_offline;
 
 impl Watch {
     /// For how long an online leaf has not answered, if it counts as gone.
@@ -36,7 +37,7 @@ impl Watch {
             // The lock can take as long as several catalog changes.
             let Some(silent) = self.gone_for(&self.shared.admin.catalog(), *id) else { continue };
             let leaf = &leaf.address;
-            match self.shared.admin.decide(&Command::TakeOut { address: leaf.clone(), state: LeafState::Offline }) {
+            match mark_offline(&self.shared.admin, leaf) {
                 Ok(()) => tracing::warn!(leaf, ?silent, "leaf is not responding: marked offline, failing over to replicas"),
                 Err(error) => tracing::warn!(leaf, %error, "leaf is not responding and cannot be marked offline"),
             }
@@ -49,7 +50,7 @@ impl Watch {
         let (admin, catalog) = (&self.shared.admin, self.shared.admin.catalog());
         let Some((id, fault)) = admin.monitor().verdicts(&catalog).to_take_out(&catalog) else { return };
         let Some(leaf) = catalog.leaves.get(&id) else { return };
-        match admin.decide(&Command::TakeOut { address: leaf.address.clone(), state: LeafState::Offline }) {
+        match mark_offline(admin, &leaf.address) {
             Ok(()) => tracing::warn!(leaf = leaf.address, fault, "leaf is fenced: marked offline, failing over to replicas"),
             Err(error) => tracing::info!(leaf = leaf.address, fault, %error, "leaf cannot be fenced"),
         }
