@@ -414,7 +414,7 @@ impl Watch {
         let admin = &self.shared.admin;
         if !admin.is_whole(address)? {
             let _deciding = self.supervision().deciding.lock();
-            mark_offline(admin, address)?;
+            mark_offline(admin, id)?;
             admin.decide(&Command::FallBehind { address: address.to_owned() })?;
             tracing::warn!(leaf = address, "leaf restarted without its data: copying it from other leaves");
         } else if let Some(known) = self.supervision().known.lock().get_mut(&id) {

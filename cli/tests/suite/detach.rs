@@ -109,8 +109,10 @@ fn a_leaf_that_fails_meanwhile_stays_detached() {
     run(&client, "BEGIN; INSERT INTO r VALUES (1)");
     let_time_pass("DETACH waits only for transactions older than a second", Duration::from_millis(1100));
     let leader = leader(&cluster, &cluster.address(0));
-    let detaching = spawn(&cluster, leader, &format!("DETACH LEAF '{}'", leaf.address));
-    wait_until("DETACH runs", || cluster.ok("SHOW PROCESSLIST").contains("DETACH LEAF"));
+    let mut detaching = spawn(&cluster, leader, &format!("DETACH LEAF '{}'", leaf.address));
+    wait_until("DETACH runs", || {
+        detaching.try_wait().unwrap().is_some() || cluster.ok("SHOW PROCESSLIST").contains("DETACH LEAF")
+    });
     let_time_pass("DETACH waits for the transaction", Duration::from_millis(300));
     // Without a majority, the leader still sees the leaf online when it notices the failure.
     let followers = [(leader + 1) % 3, (leader + 2) % 3];

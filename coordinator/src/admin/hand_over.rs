@@ -103,7 +103,7 @@ fn move_roles(admin: &ClusterAdmin, id: NodeId) -> Result<()> {
     let before = admin.catalog();
     let Some(address) = before.leaves.get(&id).map(|leaf| &leaf.address) else { return Ok(()) };
     wait_until(RESOLUTIONS, || admin.ask_reports(|leaf| leaf.address == *address).values().all(|report| report.none_prepared));
-    admin.supervision.exclusively(|| mark_offline(admin, address))?;
+    admin.supervision.exclusively(|| mark_offline(admin, id))?;
     tracing::info!(leaf = address, "leaf is stopping: marked offline, handing over to replicas");
     wait_until(PROMOTION, || is_replaced(admin, &before, id));
     Ok(())

@@ -126,7 +126,10 @@ impl ClusterAdmin {
         if catalog.leaf(from).is_none_or(|(id, _)| id != node) {
             return Err(Error::retryable(format!("the address of node {} was changed concurrently: try again", node.0)));
         }
+        // A failover names its leaf by address.
+        let excluding = self.excluding.lock();
         self.decide(&Command::MoveLeaf { node, address: address.to_owned() })?;
+        drop(excluding);
         displaced.into_iter().chain([node]).for_each(|id| self.supervision.heard(id));
         tracing::warn!(node = node.0, from, to = address, "leaf changed its address");
         Ok(())

@@ -37,7 +37,6 @@ pub(crate) enum Rejoin {
 }
 
 impl Rejoin {
-    /// The answer holds as long as the caller holds `changing`.
     fn is_overruled(self, admin: &ClusterAdmin, address: &str) -> bool {
         self == Rejoin::Automatic && is_detached(admin, address)
     }
@@ -143,10 +142,6 @@ impl ClusterAdmin {
         take_ticket(self, &*self.leaves.leaf(address)?)?;
         self.give_reference(shared, address)?;
         let _changing = self.changing.lock();
-        if reason.is_overruled(self, address) {
-            // Writes to the REFERENCE tables wait until the copy is declared over.
-            return self.decide(&Command::FallBehind { address: address.to_owned() }).map(|()| true);
-        }
         // Databases and tables may have been made meanwhile.
         if !self.is_whole(address)? {
             self.decide(&Command::FallBehind { address: address.to_owned() })?;
@@ -154,7 +149,7 @@ impl ClusterAdmin {
                 "databases or tables were created while leaf {address} was being synchronized"
             )));
         }
-        self.let_in(address).map(|()| true)
+        self.let_in(address, reason).map(|()| true)
     }
 
     /// Brings a leaf online if it lacks nothing. Returns false if it needs the REFERENCE tables first.
@@ -174,7 +169,7 @@ impl ClusterAdmin {
             self.decide(&Command::FallBehind { address: address.to_owned() })?;
             return Ok(false);
         }
-        match self.let_in(address) {
+        match self.let_in(address, reason) {
             // Changes of REFERENCE tables went on without it meanwhile.
             Err(_) if self.catalog().leaf(address).is_some_and(|(_, leaf)| leaf.behind) => Ok(false),
             done => done.map(|()| true),
@@ -193,9 +188,15 @@ impl ClusterAdmin {
         }
     }
 
-    /// A leaf takes part from now on.
-    fn let_in(&self, address: &str) -> Result<()> {
+    /// Marks a leaf online. The caller holds `changing`, as DETACH LEAF does.
+    fn let_in(&self, address: &str, reason: Rejoin) -> Result<()> {
+        // This confirms the leadership, so the catalog then also shows a DETACH LEAF that the former leader ran.
         self.bring_up_to_date(address, &*self.leaves.leaf(address)?)?;
+        if reason.is_overruled(self, address) {
+            // Writes to the REFERENCE tables wait until a copy is declared over.
+            let receives = self.catalog().leaf(address).is_some_and(|(_, leaf)| leaf.receives);
+            return if receives { self.decide(&Command::FallBehind { address: address.to_owned() }) } else { Ok(()) };
+        }
         // What was done for it may have taken longer than a leaf may be silent.
         if let Some((id, _)) = self.catalog().leaf(address) {
             self.supervision.heard(id);

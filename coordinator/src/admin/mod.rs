@@ -88,7 +88,8 @@ pub struct ClusterAdmin {
     changing: Mutex<()>,
     /// Held while a leaf is given the REFERENCE tables, which may take long: what else changes the cluster goes on.
     giving: Mutex<()>,
-    exclusions: exclusions::Exclusions,
+    /// Held for one catalog change that takes a leaf out or changes its address. No other lock is taken under it.
+    excluding: Mutex<()>,
     /// Tables that are being made, by database and name in lower case: on the leaves they may be there already.
     making: Arc<Mutex<HashSet<(String, String)>>>,
     /// The DDL statements of the cluster, while this coordinator leads.
@@ -127,7 +128,7 @@ impl ClusterAdmin {
             archivers: cluster::archives::Archivers::default(),
             changing: Mutex::default(),
             giving: Mutex::default(),
-            exclusions: exclusions::Exclusions::default(),
+            excluding: Mutex::default(),
             making: Arc::default(),
             ddl: DdlLeases::default(),
             table_locks: Arc::default(),

@@ -218,8 +218,8 @@ impl ClusterAdmin {
         }
     }
 
-    /// Refused if a partition would be off line.
-    fn check_detach(&self, address: &str, force: bool) -> Result<()> {
+    /// Returns the leaf's ID, or fails if a partition would go offline.
+    fn check_detach(&self, address: &str, force: bool) -> Result<NodeId> {
         let catalog = self.catalog();
         let (id, _) = catalog.leaf(address).ok_or_else(|| Error::Invalid(format!("leaf {address} does not exist")))?;
         let online = |id: &NodeId| catalog.is_online(*id);
@@ -234,13 +234,12 @@ impl ClusterAdmin {
                 return Err(Error::Invalid(what));
             }
         }
-        Ok(())
+        Ok(id)
     }
 
     fn take_out(&self, address: &str, force: bool) -> Result<()> {
         let _changing = self.changing.lock();
-        self.check_detach(address, force)?;
-        mark_detached(self, address)
+        mark_detached(self, self.check_detach(address, force)?)
     }
 
     /// ATTACH LEAF: it takes part again, with the copies that it has, as a spare of those whose masters are elsewhere now.

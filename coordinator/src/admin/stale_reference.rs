@@ -67,7 +67,7 @@ impl ClusterAdmin {
         self.watermarks.lock().note_reference(id, states);
         if lost {
             if is_online(leaf) {
-                mark_offline(self, &leaf.address)?;
+                mark_offline(self, id)?;
             }
             self.decide(&Command::FallBehind { address: leaf.address.clone() })?;
             tracing::warn!(leaf = leaf.address, "leaf restarted with outdated REFERENCE tables: copying them from other leaves");

@@ -37,7 +37,7 @@ impl Watch {
             // The lock can take as long as several catalog changes.
             let Some(silent) = self.gone_for(&self.shared.admin.catalog(), *id) else { continue };
             let leaf = &leaf.address;
-            match mark_offline(&self.shared.admin, leaf) {
+            match mark_offline(&self.shared.admin, *id) {
                 Ok(()) => tracing::warn!(leaf, ?silent, "leaf is not responding: marked offline, failing over to replicas"),
                 Err(error) => tracing::warn!(leaf, %error, "leaf is not responding and cannot be marked offline"),
             }
@@ -50,7 +50,7 @@ impl Watch {
         let (admin, catalog) = (&self.shared.admin, self.shared.admin.catalog());
         let Some((id, fault)) = admin.monitor().verdicts(&catalog).to_take_out(&catalog) else { return };
         let Some(leaf) = catalog.leaves.get(&id) else { return };
-        match mark_offline(admin, &leaf.address) {
+        match mark_offline(admin, id) {
             Ok(()) => tracing::warn!(leaf = leaf.address, fault, "leaf is fenced: marked offline, failing over to replicas"),
             Err(error) => tracing::info!(leaf = leaf.address, fault, %error, "leaf cannot be fenced"),
         }
