@@ -244,6 +244,9 @@ def setup(args: argparse.Namespace) -> dict[str, str]:
     cpuinfo = pathlib.Path("/proc/cpuinfo")
     lines = cpuinfo.read_text().splitlines() if cpuinfo.exists() else []
     cpu = next((line.partition(":")[2].strip() for line in lines if line.startswith("model name")), platform.processor())
+    # A virtual machine may report only the family of its processor.
+    flags = next((line.split() for line in lines if line.startswith("flags")), [])
+    cpu += " with AVX-512" if "avx512f" in flags else " with AVX2" if "avx2" in flags else ""
     memory = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / 2**30
     build = args.build or f"commit {output('git', '-C', ROOT, 'rev-parse', '--short', 'HEAD')}, release profile"
     peers = " --hyper" * args.hyper + " --clickhouse" * args.clickhouse
