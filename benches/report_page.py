@@ -97,14 +97,15 @@ def summary(report: Report) -> str:
 
 
 def against_peers(report: Report) -> list[str]:
-    """For each other engine, the totals of the queries that it ran."""
+    """For each other engine, the totals of the queries that it ran, and a mean that one long query cannot dominate."""
     rows = []
     for peer in dict.fromkeys(peer for timing in report.timings for peer in timing.peers):
         for title, timings in report.by_suite().items():
             if ran := [timing for timing in timings if peer in timing.peers]:
                 stoa, other = sum(timing.stoa for timing in ran), sum(timing.peers[peer] for timing in ran)
-                rows.append([peer, title, f"{len(ran)} of {len(timings)}", *(f"{figure:.2f}" for figure in (stoa, other, stoa / other))])
-    header = ["Engine", "Suite", "Queries that it runs", "Stoa (s)", "Engine (s)", "Ratio of totals"]
+                figures = [stoa, other, stoa / other, statistics.geometric_mean(timing.stoa / timing.peers[peer] for timing in ran)]
+                rows.append([peer, title, f"{len(ran)} of {len(timings)}", *(f"{figure:.2f}" for figure in figures)])
+    header = ["Engine", "Suite", "Queries that it runs", "Stoa (s)", "Engine (s)", "Ratio of totals", "Geometric mean of ratios"]
     return ["### Other engines", table(header, rows, 2)] if rows else []
 
 
