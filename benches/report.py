@@ -244,12 +244,12 @@ def setup(args: argparse.Namespace) -> dict[str, str]:
     cpuinfo = pathlib.Path("/proc/cpuinfo")
     lines = cpuinfo.read_text().splitlines() if cpuinfo.exists() else []
     cpu = next((line.partition(":")[2].strip() for line in lines if line.startswith("model name")), platform.processor())
-    # A virtual machine may report only the family of its processor.
+    # A virtual machine may report only the family of its processor. The AVX-512 kernels need VBMI2, which early processors with AVX-512 lack.
     flags = next((line.split() for line in lines if line.startswith("flags")), [])
-    cpu += " with AVX-512" if "avx512f" in flags else " with AVX2" if "avx2" in flags else ""
+    cpu += " with AVX-512" if "avx512_vbmi2" in flags else " with AVX2" if "avx2" in flags else ""
     memory = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") / 2**30
     build = args.build or f"commit {output('git', '-C', ROOT, 'rev-parse', '--short', 'HEAD')}, release profile"
-    peers = " --hyper" * args.hyper + " --clickhouse" * args.clickhouse
+    optional = " --tpcds DIR" * bool(args.tpcds) + " --hyper" * args.hyper + " --clickhouse" * args.clickhouse
     return {
         "Date": datetime.date.today().isoformat(),
         "Machine": f"{cpu}, {os.cpu_count()} logical CPUs, {memory:.0f} GiB, {platform.system()} {platform.machine()}",
@@ -257,7 +257,7 @@ def setup(args: argparse.Namespace) -> dict[str, str]:
         "DuckDB": duckdb.__version__,
         **({"Hyper": importlib.metadata.version("tableauhyperapi")} if args.hyper else {}),
         **({"ClickHouse": f"{importlib.import_module('chdb').engine_version} (chDB)"} if args.clickhouse else {}),
-        "Options": f"`--suites {args.suites} --scale {args.scale:g} --runs {args.runs} --threads {args.threads}{peers}`",
+        "Options": f"`--suites {args.suites} --scale {args.scale:g} --runs {args.runs} --threads {args.threads}{optional}`",
     }
 
 

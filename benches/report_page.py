@@ -13,6 +13,7 @@ TITLES = {
     "nested": "Nested types", "joins": "Joins", "shortcuts": "Redundant SQL", "first_rows": "Top-N",
 }
 MODES = {"": "", "cluster": ", two leaves", "parquet": ", Parquet in place", "mysql": ", MySQL preset"}
+RATIOS = ["Ratio of totals", "Geometric mean of ratios"]
 
 
 @dataclass
@@ -86,26 +87,28 @@ def table(header: list[str], rows: list[list[str]], text_columns: int = 1) -> st
     return "\n".join("| " + " | ".join(cell.replace("|", "\\|") for cell in row) + " |" for row in [header, rule, *rows])
 
 
+def comparison(times: list[tuple[float, float]]) -> list[str]:
+    """For pairs of Stoa's time and another engine's: both totals, then the columns of RATIOS."""
+    stoa, other = map(sum, zip(*times, strict=True))
+    return [f"{figure:.2f}" for figure in (stoa, other, stoa / other, statistics.geometric_mean(ours / theirs for ours, theirs in times))]
+
+
 def summary(report: Report) -> str:
     rows = []
     for title, timings in report.by_suite().items():
-        stoa, duckdb = totals(timings)
-        ratios = [timing.ratio for timing in timings]
-        figures = [stoa, duckdb, stoa / duckdb, statistics.geometric_mean(ratios)]
-        rows.append([title, *(f"{figure:.2f}" for figure in figures), f"{sum(ratio > 1 for ratio in ratios)} of {len(ratios)}"])
-    return table(["Suite", "Stoa (s)", "DuckDB (s)", "Ratio of totals", "Geometric mean of ratios", "Queries where Stoa is slower"], rows)
+        slower = sum(timing.ratio > 1 for timing in timings)
+        rows.append([title, *comparison([(timing.stoa, timing.duckdb) for timing in timings]), f"{slower} of {len(timings)}"])
+    return table(["Suite", "Stoa (s)", "DuckDB (s)", *RATIOS, "Queries where Stoa is slower"], rows)
 
 
 def against_peers(report: Report) -> list[str]:
-    """For each other engine, the totals of the queries that it ran, and a mean that one long query cannot dominate."""
+    """For each other engine, the figures of the queries that it ran."""
     rows = []
     for peer in dict.fromkeys(peer for timing in report.timings for peer in timing.peers):
         for title, timings in report.by_suite().items():
-            if ran := [timing for timing in timings if peer in timing.peers]:
-                stoa, other = sum(timing.stoa for timing in ran), sum(timing.peers[peer] for timing in ran)
-                figures = [stoa, other, stoa / other, statistics.geometric_mean(timing.stoa / timing.peers[peer] for timing in ran)]
-                rows.append([peer, title, f"{len(ran)} of {len(timings)}", *(f"{figure:.2f}" for figure in figures)])
-    header = ["Engine", "Suite", "Queries that it runs", "Stoa (s)", "Engine (s)", "Ratio of totals", "Geometric mean of ratios"]
+            if ran := [(timing.stoa, timing.peers[peer]) for timing in timings if peer in timing.peers]:
+                rows.append([peer, title, f"{len(ran)} of {len(timings)}", *comparison(ran)])
+    header = ["Engine", "Suite", "Queries that it runs", "Stoa (s)", "Engine (s)", *RATIOS]
     return ["### Other engines", table(header, rows, 2)] if rows else []
 
 
@@ -168,7 +171,7 @@ def write(report: Report, page: str, docs: pathlib.Path) -> None:
     sections = [
         "![Total query time of Stoa and DuckDB for each suite](../images/benchmarks.svg)",
         "\n".join(f"- {name}: {value}" for name, value in report.setup.items()),
-        "A ratio is Stoa's time divided by DuckDB's: below 1, Stoa is faster.",
+        "A ratio is Stoa's time divided by the other engine's: below 1, Stoa is faster.",
         summary(report),
         checks(report),
         *against_peers(report),
